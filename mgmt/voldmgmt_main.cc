@@ -41,7 +41,7 @@ DEFINE_int32(map_port, voldfs::kMapPort,
              "Port on which the bricks of this node serve their volumes' maps. This daemon serves the maps of all "
              "volumes on the next port. 0: neither");
 DEFINE_bool(all_addresses, true,
-            "Serve mounts on all addresses of this host. The API and the replicated log stay on that of --listen");
+            "Serve mounts on all addresses of this host. The API and the replicated log use only the --listen address");
 DEFINE_string(name, "",
               "Name of this node, the HOST in HOST:/PATH. Empty: the host name, or the address if that is in "
               "127.0.0.0/8");

@@ -20,11 +20,11 @@
 
 // voldcsi: the CSI driver (docs/design/csi.md). It may be killed at any time, and so needs no orderly end.
 
-DEFINE_string(endpoint, "", "Socket for the calls, as unix:///PATH. Empty: the variable CSI_ENDPOINT");
-DEFINE_string(services, "controller,node", "What to serve beside the identity: controller, node, or controller,node");
+DEFINE_string(endpoint, "", "Socket for CSI calls, as unix:///PATH. Empty: the variable CSI_ENDPOINT");
+DEFINE_string(services, "controller,node", "CSI services besides Identity: controller, node, or controller,node");
 DEFINE_string(node_id, "", "Name of this node. Empty: the host name");
 DEFINE_string(state_dir, "/var/lib/kubelet/plugins/voldfs", "Directory for the mounts' secrets, maps and logs");
-DEFINE_string(registration, "", "Path of a socket in kubelet's plugins_registry, at which it registers. Empty: none");
+DEFINE_string(registration, "", "Path of the registration socket in kubelet's plugins_registry. Empty: none");
 DEFINE_string(cgroup, "/sys/fs/cgroup/voldfs",
               "The cgroup v2 for the mounts' daemons. Empty: they stay in the plugin's, and end with its pod");
 DEFINE_string(voldfs, "", "Program that mounts. Empty: voldfs in the directory of this program");

@@ -22,7 +22,7 @@ constexpr int kUsage = 1;
 // directory (DefaultStartLimitBurst in systemd-system.conf(5)).
 constexpr std::chrono::seconds kFailureTimeMin{3};
 constexpr char kUsageText[] =
-    "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnv] [-N NAMESPACE] "
+    "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnvrw] [-N NAMESPACE] "
     "[-o OPTIONS]\n";
 
 // voldfs from beside this program, as in a build directory, else from where it is installed. Returns only if

@@ -46,7 +46,7 @@ DEFINE_bool(init, false, "Make the directory a brick if it is not one");
 DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the path identifies the brick");
 DEFINE_string(replica, "", "Id of the replica in the map. --init needs it unless the path identifies the replica");
 DEFINE_bool(first_replica, false,
-            "With --init: this directory has the brick's files, and founds its replica set. Give it only once");
+            "With --init: this directory has the brick's files, and begins a new replica set. Give it only once");
 DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is not a brick");
 DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
               "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");

@@ -32,7 +32,7 @@ std::vector<Verb> own_snapshot_verbs() {
        .run = show_snapshot_info,
        .note = kNamingSnapshots},
       {.name = "status",
-       .summary = "Show the room that snapshots take",
+       .summary = "Show the space that snapshots use",
        .forms = {"[SNAPSHOT]", "volume VOLUME"},
        .example = "volume vol",
        .run = show_snapshot_room,
@@ -43,7 +43,7 @@ std::vector<Verb> own_snapshot_verbs() {
        .example = "monday",
        .run = delete_snapshots,
        .note = kNamingSnapshots,
-       .details = "The bricks free the room afterwards, as `snapshot status` shows.\n"},
+       .details = "The bricks free the space afterwards, as `snapshot status` shows.\n"},
       {.name = "config",
        .summary = "Show or set the schedule",
        .forms = {"[VOLUME]", "VOLUME keep SCHEDULE|off"},
@@ -58,14 +58,14 @@ std::vector<Verb> own_snapshot_verbs() {
        .note = kNamingSnapshots,
        .details = "A line begins with + (added), - (removed), M (modified) or R (renamed).\n"},
       {.name = "restore",
-       .summary = "Bring back a path or the whole volume",
+       .summary = "Roll back a path or the whole volume",
        .forms = {"SNAPSHOT [PATH]"},
        .example = "monday /home/ada",
        .run = restore_from_snapshot,
        .note = kNamingSnapshots,
        .details = "PATH begins at the root of the volume. Stop the programs that write there.\n"
-                  "It first takes a snapshot, by which it can be undone. After an interruption,\n"
-                  "run it again.\n"},
+                  "Newer files are removed. A snapshot is taken first, for undoing the restore.\n"
+                  "After an interruption, run the command again.\n"},
   };
 }
 

@@ -264,15 +264,15 @@ constexpr const char* kNewBricks = "NAME [replica COPIES [arbiter 1]] HOST:/PATH
 constexpr const char* kNewBricksInAnyOrder =
     "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [force]";
 constexpr const char* kForceOfNewBricks =
-    "gives up the checks that keep failures apart. A brick may then be on the root file system, be a mount point, or "
-    "share a disk with another brick. Replicas of one set may share a server.";
+    "allows a brick to be on the root file system, be a mount point, or share a file system with another brick. "
+    "Replicas of one set may then share a server.";
 
 void add_watch_flag(CLI::App& verb) {
   verb.add_flag_callback("--watch", [] {}, "With status: wait until the task has ended");
 }
 
 void add_period_flag(CLI::App& verb) {
-  verb.add_option("--period", "How long both secrets count, as in 30m or 7d (default: 24h)")->type_name("TIME");
+  verb.add_option("--period", "How long the old secret stays valid, as in 30m or 7d (default: 24h)")->type_name("TIME");
 }
 
 void add_force_flag(CLI::App& verb) { verb.add_flag_callback("--force", [] {}, "The same as `force`"); }
@@ -286,11 +286,11 @@ std::vector<Verb> basic_verbs() {
     {.name = "start", .summary = "Start a volume's bricks",
      .forms = {"NAME [force]"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return serve(p, line, true); },
-     .force = "gives up the error for a volume that is started already.", .condition = ", of one volume"},
+     .force = "makes it succeed if the volume is already started.", .condition = ", of one volume"},
     {.name = "stop", .summary = "Stop a volume's bricks",
      .forms = {"NAME [force]"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return serve(p, line, false); },
-     .force = "gives up the error for a volume that is stopped already.", .condition = ", of one volume"},
+     .force = "makes it succeed if the volume is already stopped.", .condition = ", of one volume"},
     {.name = "delete", .summary = "Delete a volume; its files stay on the bricks",
      .forms = {"NAME"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return remove(p, line["NAME"]); }},
@@ -350,16 +350,16 @@ std::vector<Verb> brick_verbs() {
     {.name = "rebalance", .summary = "Spread the files over all bricks",
      .forms = {"NAME [fix-layout] start [force]", "NAME stop", "NAME status [--watch]"}, .example = "vol start",
      .run = rebalance, .add_flags = add_watch_flag,
-     .force = "costs only time: it also moves the files that a rename or a full brick has left on another brick than"
-              " their name's."},
+     .force = "also moves files that a rename or a full brick has misplaced, to the brick that their name hashes "
+              "to. It costs only time."},
     {.name = "remove-brick", .summary = "Remove bricks or replicas",
      .forms = {"NAME HOST:/PATH... start|stop|commit",
                "NAME HOST:/PATH... commit force",
                "NAME HOST:/PATH... status [--watch]",
                "NAME [replica COPIES] HOST:/PATH... force"},
      .example = "vol server4:/data/vol start", .run = remove_bricks, .add_flags = add_watch_flag,
-     .force = "gives up the files of dead bricks, and refuses a brick that is up. With fewer COPIES it gives up the "
-              "named replicas, and no file. `commit force` deletes the snapshots that need the bricks.",
+     .force = "removes dead bricks, whose files are lost, and refuses a brick that is up. With fewer COPIES it removes "
+              "the named replicas, and loses no file. `commit force` deletes the snapshots that need the bricks.",
      .tolerated = {"NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] status [--watch]",
                    "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] commit force",
                    "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [start|stop|commit|force]"}},
@@ -367,9 +367,9 @@ std::vector<Verb> brick_verbs() {
      .forms = {"NAME OLD NEW start|commit [force]", "NAME OLD NEW status [--watch]", "NAME OLD NEW stop"},
      .example = "vol server1:/data/vol server4:/data/vol start", .run = replace_brick,
      .add_flags = add_watch_flag,
-     .force = "gives up the checks of NEW, as in `volume create`: if its disk is not mounted, the files fill the root "
-              "file system. `commit force` does all steps at once, and gives up the files of a dead brick that has no "
-              "replicas.",
+     .force = "skips the checks of NEW, as in `volume create`: if its disk is not mounted, the files fill the root "
+              "file system. `commit force` does all steps at once, but with snapshots a plain brick still needs "
+              "`commit`. The files of a dead plain brick are lost.",
      .note = "OLD and NEW are HOST:/PATH. A replica needs only `start`; a plain brick also needs `commit` when its "
              "files have moved."},
     {.name = "reset-brick", .summary = "Change the disk of a replica",
@@ -384,12 +384,12 @@ std::vector<Verb> client_verbs() {
     {.name = "rotate-secret", .summary = "Replace the secret while the volume is in use",
      .forms = {"NAME [--period=TIME] [force]", "NAME status|finish"}, .example = "vol --period=7d",
      .run = rotate_secret, .add_flags = add_period_flag,
-     .force = "gives up the rest of an earlier rotation's period, and the check that every brick can get the new "
+     .force = "ends the period of an earlier rotation, and skips the check that every brick can get the new "
               "secret now."},
     {.name = "secret", .summary = "Print the secret that a client keeps in /etc/voldfs/secrets/NAME",
      .forms = {"NAME"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return secret(p, line["NAME"]); }},
-    {.name = "map", .summary = "Print the map",
+    {.name = "map", .summary = "Print the volume map",
      .forms = {"NAME"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return map(p, line["NAME"]); }},
   };
@@ -409,10 +409,10 @@ std::vector<Verb> replica_verbs() {
                 "  verify            Compare all copies, and repair those that a majority outvotes\n"
                 "  verify source     The same; without a majority, that replica's copy wins\n",
      .splits_keywords = true},
-    {.name = "quarantine", .summary = "Show damage, and restore or discard the copies kept",
+    {.name = "quarantine", .summary = "Show damage, and restore or discard kept copies",
      .forms = {"NAME [list]", "NAME restore ID FILE", "NAME discard ID...|all [force]"}, .example = "vol list",
      .run = manage_quarantine,
-     .force = "gives up the repair of an entry that is not settled. The replica's copy then counts as it is, "
+     .force = "abandons the repair of an entry that is not settled. The replica's copy is then accepted, "
               "although it may be wrong or incomplete. It also deletes a kept copy that may be the only sound one."},
     {.name = "ok-to-stop", .summary = "Tell whether all volumes stay available without a node",
      .forms = {"NODE"}, .example = "server2",
@@ -426,7 +426,7 @@ std::vector<Verb> replica_verbs() {
     {.name = "promote", .summary = "Revive a set from one replica, which can lose data",
      .forms = {"NAME BRICK force"}, .example = "vol server1:/data/vol force", .run = promote_replica,
      .add_flags = add_force_flag,
-     .force = "gives up every change that this replica lacks, even if fsync had succeeded.",
+     .force = "discards every change that this replica lacks, even if fsync had succeeded.",
      .tolerated = {"NAME BRICK [force] --force"}},
   };
 }

@@ -116,8 +116,8 @@ std::vector<Verb> quota_verbs() {
            .example = "vol limit-usage /home/ada 10GB",
            .run = manage_quotas,
            .note = "PATH begins at the root of the volume, and PERCENT is the soft limit.",
-           .details = "After `enable`, servers need release 0.4.0 or later; 0.3.0 if one of them runs that.\n"
-                      "`upgrade` makes quotas of 0.3.0 nest and leave holes out. Servers then need 0.4.0.\n",
+           .details = "`enable` locks out servers before release 0.4.0, or before 0.3.0 if one runs that.\n"
+                      "`upgrade` lets quotas of 0.3.0 nest and stop counting holes, and locks out 0.3.0.\n",
            .tolerated = {"NAME limit-usage PATH SIZE PERCENT PERCENT"}}};
 }
 
