@@ -95,25 +95,25 @@ inline constexpr VolumeOption<Explained<AddressList>> kRejectOption{
     {"auth.reject", OptionRange{OptionType::kAddresses}, "",
      "The clients that may not mount the volume, even if auth.allow lists them."}};
 inline constexpr VolumeOption<spdlog::level::level_enum> kBrickLogLevelOption{
-    {"brick.log-level", kLogLevelRange, "info", "The least that the bricks of the volume write to their logs.",
+    {"brick.log-level", kLogLevelRange, "info", "The lowest level that the bricks of the volume log.",
      OptionFormat::kAny}};
 inline constexpr VolumeOption<uint32_t> kMinFreeOption{
     {"brick.min-free", OptionRange{OptionType::kPercent, 0, 50}, "1",
-     "A brick with less than this free, of space or of inodes, gets no new files; they go to another brick.",
+     "A brick with less free space or fewer free inodes than this gets no new files; they go to another brick.",
      OptionFormat::kAny}};
 inline constexpr VolumeOption<uint32_t> kBrickDownTimeoutOption{
     {"client.brick-down-timeout", OptionRange{OptionType::kSeconds, 0, 86400}, "0",
      "How long an operation waits for a brick that is down before it fails with EIO (client.on-brick-down=wait); 0: "
-     "without end. A mount's own brick-timeout= wins.",
+     "no limit. A mount's own brick-timeout= wins.",
      OptionFormat::kAny}};
 inline constexpr VolumeOption<spdlog::level::level_enum> kClientLogLevelOption{
-    {"client.log-level", kLogLevelRange, "info",
-     "The least that mounts write to their logs. A mount's own log-level= wins.", OptionFormat::kAny}};
+    {"client.log-level", kLogLevelRange, "info", "The lowest level that mounts log. A mount's own log-level= wins.",
+     OptionFormat::kAny}};
 enum class BrickDownChoice { kWait, kError };
 inline constexpr VolumeOption<BrickDownChoice> kOnBrickDownOption{
     {"client.on-brick-down", OptionRange::one_of("wait|error"), "wait",
-     "What an operation does that needs a brick that is down: wait for it, or fail with EIO at once. Other bricks' "
-     "files are not concerned. A mount's own on-brick-down= wins.",
+     "Whether an operation waits for a brick that is down, or fails with EIO at once. Other bricks' "
+     "files are not affected. A mount's own on-brick-down= wins.",
      OptionFormat::kAny}};
 inline constexpr VolumeOption<uint32_t> kMinInSyncOption{
     {"cluster.min-in-sync", OptionRange::one_of("auto|1|2|3"), "auto",
@@ -157,8 +157,8 @@ inline constexpr VolumeOption<EncryptionChoice> kEncryptionOption{
      " locks them out."}};
 inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
     {"volume.dir-copies", OptionRange{OptionType::kInteger, 1, 2}, "2",
-     "On how many bricks the record of a directory is kept that is made from now on. With 1, a lost brick cuts off "
-     "paths through it.",
+     "How many bricks keep the record of each new directory. With 1, a lost brick cuts off the paths through its "
+     "directories.",
      OptionFormat::kAny}};
 
 // Sorted by key.

@@ -49,7 +49,7 @@ std::vector<Verb> own_snapshot_verbs() {
        .forms = {"[VOLUME]", "VOLUME keep SCHEDULE|off"},
        .example = "vol keep 24x1h,30x1d",
        .run = configure_snapshots,
-       .note = "The SCHEDULE 24x1h,30x1d keeps 24 hourly and 30 daily snapshots. It never deletes a manual one."},
+       .note = "The SCHEDULE 24x1h,30x1d keeps 24 hourly and 30 daily snapshots. Manual ones are never deleted."},
       {.name = "diff",
        .summary = "List what has changed between two snapshots",
        .forms = {"OLDER NEWER"},

@@ -322,7 +322,7 @@ std::vector<Verb> inspection_verbs() {
     {.name = "status", .summary = "Show the state of bricks",
      .forms = {"[NAME|all] [detail|clients|tasks]", "NAME HOST:/PATH [detail|clients|tasks]"},
      .example = "vol clients", .run = [](const Place& p, const VerbLine& line) { return status(p, line); },
-     .note = "Memory, requests and what else gluster lists here: the metrics of `curl --unix-socket "
+     .note = "For memory, requests and gluster's other details, run `curl --unix-socket "
              "/run/voldfs/voldmgmt.socket http://localhost/metrics`.",
      .tolerated = {"NAME HOST:/PATH detail|clients|tasks|EMPTY"}},
     {.name = "profile", .summary = "Show the calls and latencies of each brick",
@@ -374,7 +374,7 @@ std::vector<Verb> brick_verbs() {
              "files have moved."},
     {.name = "reset-brick", .summary = "Change the disk of a replica",
      .forms = {"NAME BRICK start", "NAME BRICK BRICK commit [force]"}, .example = "vol server1:/data/vol start",
-     .run = reset_brick, .force = kForceOfNewBricks, .note = "replace-brick moves a brick.",
+     .run = reset_brick, .force = kForceOfNewBricks, .note = "For another path, use replace-brick.",
      .condition = ", with the same HOST:/PATH"},
   };
 }
