@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated|quotas-quarantine]
+"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated|quotas-quarantine|snapshots]
 
 Opens what a release has stored, with the programs of BUILD. ARCHIVE holds an ext4 image with all files of a stopped
 cluster: bricks, maps, management logs, a mount's map cache, a backup, and what the release has shown of them. It is an
@@ -25,7 +25,7 @@ from harness.builds import Build  # noqa: E402
 from harness.checks import eventually, expect, run  # noqa: E402
 from harness.cluster import VOLUME, Cluster, terminate  # noqa: E402
 from harness.mounts import Mount  # noqa: E402
-from upgrade import growth, logs, quotas, rebalance, replication, tree  # noqa: E402
+from upgrade import growth, logs, quotas, rebalance, replication, snapshots, tree  # noqa: E402
 
 WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
 RECORD = WORK / "record.json"
@@ -33,13 +33,18 @@ OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
 # A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
 LOG_GIVEN_UP = re.compile(r" (log_lost|cluster_begun_anew|goes_on_\w+|identity_taken_from_copy|secret_mended) ")
 CLONE_NEWUTS = 0x04000000
-ONE_SET = ("replicated", "quotas-quarantine")
+ONE_SET = ("replicated", "quotas-quarantine", "snapshots")
+SCHEDULE = "2x52w"
 SOUND, ROTTEN = b"sound " * 2048, b"rotten" * 2048  # whole blocks, by which a restarted replica counts
 
 
 class Compressible(random.Random):
     def randbytes(self, count):
         return (super().randbytes(251) * (count // 251 + 1))[:count]
+
+
+def options_of(kind):
+    return OPTIONS | ({"features.snapshots": "on", "snapshot.keep": SCHEDULE} if kind == "snapshots" else {})
 
 
 def mount_image(image):
@@ -98,6 +103,27 @@ def expect_quarantine(cluster, mount, stored, scratch):
     expect("the repaired file", (mount.path / "rots").read_bytes(), SOUND)
 
 
+def fill_snapshots(cluster, mount):
+    """Makes a manual snapshot, a scheduled one, and changes after each. Returns the manual one's tree."""
+    root = mount.path / "tree"
+    kept = snapshots.describe(root)
+    snapshots.take(cluster)
+    with open(root / "large", "r+b") as file:
+        file.seek(1_000_000)
+        file.write(b"overwritten" * 10_000)
+    (root / "dangling").unlink()
+    cluster.first.ctl("snapshot", "config", VOLUME, "keep", SCHEDULE)
+    eventually(lambda: expect("the snapshots", len(os.listdir(root / ".snaps")), 2))
+    os.truncate(root / "sparse1", 1 << 20)
+    return kept
+
+
+def expect_snapshots(cluster, build, stored, scratch):
+    found = json.loads(json.dumps(snapshots.content(cluster, build, scratch)))
+    expect("the stored snapshot", found, stored)
+    cluster.first.ctl("snapshot", "delete", snapshots.NAME)
+
+
 def record(build, archive, scratch, kind):
     become_another_machine(scratch)
     run("mkfs.ext4", "-q", "-b", "4096", "-I", "256", "-N", "8192", "-J", "size=4", scratch / "image", "1G")
@@ -116,7 +142,8 @@ def record(build, archive, scratch, kind):
     if kind == "quotas-quarantine":
         quotas.set_up(cluster, mount.path)
         quarantine = fill_quarantine(cluster, mount)
-    cluster.expect_options(OPTIONS)
+    snapshot = fill_snapshots(cluster, mount) if kind == "snapshots" else None
+    cluster.expect_options(options_of(kind))
     cluster.await_agreement()
     cluster.first.ctl("backup", WORK / "backup.json")
     volumes = cluster.first.volumes()
@@ -128,7 +155,8 @@ def record(build, archive, scratch, kind):
         (mount.path / f"tree/late{number}").write_text(f"written last, {number}")
     (mount.path / "tree/sparse0").unlink()
     os.chmod(mount.path / "tree/large", 0o600)
-    RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, "quarantine": quarantine, **look(mount)}))
+    RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, "quarantine": quarantine, "snapshot": snapshot,
+                                  **look(mount)}))
     mount.unmount()
     for brick in running:
         terminate(int((brick / ".voldfs/lock").read_text()))
@@ -180,13 +208,15 @@ def check(build, archive, scratch):
     cluster.await_agreement()
     cluster.first.ctl("volume", "set", VOLUME, "user.owner", "the next release")
     cluster.first.ctl("restore", WORK / "backup.json")
-    cluster.expect_options(OPTIONS)
+    cluster.expect_options(options_of(stored["kind"]))
     mount.mount(build)
     expect("the changed tree", look(mount)["tree"], changed["tree"])
     if stored["kind"] == "quotas-quarantine":
         quotas.expect_enforced(cluster, mount.path)
         quotas.upgrade(cluster, mount.path)
         expect_quarantine(cluster, mount, stored["quarantine"], scratch)
+    if stored["kind"] == "snapshots":
+        expect_snapshots(cluster, build, stored["snapshot"], scratch)
     mount.unmount()
     if cluster.is_one_set:
         replication.await_health(cluster)
