@@ -35,7 +35,7 @@ constexpr ForeignOptions kForeign[] = {
     {"features.snapshot-directory", ".snaps", "The directory is always called .snaps."},
     {"features.*snapshot*", "off", "Every directory has .snaps, but never lists it."},
     {"features.barrier*", "off", "`voldctl snapshot create` pauses changes by itself."},
-    {"features.bitrot features.scrub*", "off", "Put the bricks on storage that has checksums."},
+    {"features.bitrot features.scrub*", "off", "Replicas are verified monthly. btrfs and ZFS check every read."},
     {"changelog.* geo-replication.*", "off", "Copy the volume through a mount, with rsync."},
     {"locks.mandatory-locking features.enforce-mandatory-lock", "off", "Locks are advisory. Let every program lock."},
     {"cluster.nufa cluster.switch* cluster.extra-hash-regex", "off",

@@ -83,7 +83,7 @@ constexpr MissingCommand kMissingCommands[] = {
     {"nfs-ganesha", "voldfs does not manage an NFS server. Export a mount."},
     {"system::", "voldfs has none of glusterd's internal commands."},
     {"volume barrier", "voldfs has no barrier. The option features.read-only stops changes."},
-    {"volume bitrot", "voldfs has no checksums. Put the bricks on a file system that has them."},
+    {"volume bitrot", "voldfs verifies replicas monthly, or at once with `voldctl volume heal NAME verify`."},
     {"volume clear-locks", "In voldfs, locks end with the mount that holds them."},
     {"volume geo-replication", "voldfs has no geo-replication. Copy from a mount with rsync."},
     {"volume statedump", "voldfs writes no state dumps. See voldctl get-state, and /metrics in voldmgmt(8)."},
