@@ -49,12 +49,13 @@ Explained<ComparedPath> find_in_both(const SnapshotPair& pair, const std::vector
   return ComparedPath{path, names.back(), above, *was, *is};
 }
 
-Explained<ChangedTrees> changes_below(const SnapshotPair& pair, const std::vector<std::string>& names,
-                                      StepCount& steps) {
+Explained<ChangedTrees> changes_below(const SnapshotPair& pair, const std::vector<std::string>& names, StepCount& steps,
+                                      RestoreReport& report) {
   const auto describe = [&](Error error) { return pair.describe(error); };
   if (names.empty()) return changes_of_volume(pair, steps).map_error(describe);
   const auto path = find_in_both(pair, names);
   if (!path) return explain(path.error());
+  report.is_path_new = !path->older;
   return changes_of_path(pair, *path, steps).map_error(describe);
 }
 
@@ -76,7 +77,7 @@ Explained<void> undo_changes(Volume& volume, const SnapshotPair& pair, const std
     const RestorePhase phase = report.undo ? RestorePhase::kRestoring : RestorePhase::kComparing;
     return !options.progress || options.progress({phase, count.done, count.total, report.copied_bytes});
   }};
-  const auto trees = changes_below(pair, names, steps);
+  const auto trees = changes_below(pair, names, steps, report);
   if (!trees) return explain(trees.error());
   const auto match = match_trees(pair, *trees, steps);
   if (!match) return explain(pair.describe(match.error()));

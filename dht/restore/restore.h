@@ -30,6 +30,7 @@ struct RestoreReport {
   // Restoring the same path from it undoes the restore. None: nothing differed.
   std::optional<Snapshot> undo{};
   uint64_t names_restored = 0, names_removed = 0;
+  bool is_path_new = false;    // the snapshot lacks it, so it was removed
   uint64_t files_revived = 0;  // removed files that came back without a copy
   uint64_t copied_bytes = 0;
   // The paths of quotas in the map whose directories were made anew, or removed. A quota ends with its directory.

@@ -112,6 +112,10 @@ def check_without_management(node):
     node.output(f"cd /mnt/it* && diff -r . .snaps/{older} && test -e ../outside")
     node.output(re.search("To undo it: (.*)", restored.stderr)[1] + " -y && diff -r /mnt /mnt/.snaps/newer")
 
+    assert "does not have" not in restored.stderr
+    says(node, f"{CTL} restore {older} /outside", 0, "does not have")
+    node.output(f"test ! -e /mnt/outside && {CTL} restore newer /outside && test -e /mnt/outside")
+
     refused(node, "config vol keep 2x1h", "voldmgmt does not run")
     assert answer(node, "list", 3)["snapshots"]
     node.output(CTL + "delete volume vol")

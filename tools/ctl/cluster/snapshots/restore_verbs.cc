@@ -111,6 +111,9 @@ Report report_of_restore(const VolumeSnapshots& from, const std::string& path, c
                              done.names_removed, bytes_text(done.copied_bytes));
   report.note = fmt::format("To undo it: voldctl snapshot restore {}@{}{}\nThat snapshot stays until you delete it.",
                             from.name(), done.undo->name, path == "/" ? "" : " " + quoted_for_shell(path));
+  if (done.is_path_new)
+    add_note(report, fmt::format("Snapshot {} does not have {}, so it has been removed.", from.chosen[0].name,
+                                 quote_for_message(path)));
   for (const std::string& each : done.ended_quotas)
     add_note(report, "The quota of " + quote_for_message(each) + " has ended with its directory. Set the limit again.");
   return report;
