@@ -49,7 +49,9 @@ constexpr ForeignOptions kForeign[] = {
     {"storage.create-*mask storage.force-*-mode", "", "Use the umask, or default ACLs."},
     {"config.transport", "tcp", "Use TCP, for example over IPoIB."},
 
-    {"group", kAnyValue, "Files are never sharded, and performance.write-behind stays as it is."},
+    {"group", kAnyValue,
+     "Samba and virtual machines need no group of options. Files are never sharded, and performance.write-behind "
+     "stays as it is."},
     {"cluster.min-free-inodes storage.reserve", kAnyValue, "brick.min-free counts for both space and inodes."},
     {"diagnostics.latency-measurement diagnostics.count-fop-hits", kAnyValue, "Bricks always count."},
     {"cluster.*heal* cluster.shd-*", kAnyValue, "Replicas always heal by themselves, and copy only what has changed."},

@@ -128,7 +128,8 @@ status::Bricks ask_all(const Json& document, const Wanted& wanted) {
 // What the maps of volumes tell that are left on this node.
 Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std::string& trouble) {
   const auto volumes = left_volumes(place);
-  if (volumes.empty()) return explain(trouble + ". Start voldmgmt, or ask another node.");
+  if (volumes.empty())
+    return explain(trouble + ". Start voldmgmt, or ask another node. If this is a client, use a server instead.");
   Reading reading;
   reading.from_files = reading.from_maps = true;
   reading.trouble = trouble;

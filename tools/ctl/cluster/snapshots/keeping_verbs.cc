@@ -173,7 +173,7 @@ Explained<Report> configure_snapshots(const Place& place, const VerbLine& line) 
                 {{"volume", name}, {"keep", keep}, {"result", *result}}};
   if (prepared->was_turned_on) note_snapshot_costs(place, report);
   else if (schedule->is_off()) add_note(report, "Scheduled snapshots stay until you delete them.");
-  else add_note(report, "Scheduled snapshots that this schedule does not keep are deleted after the next one.");
+  else add_note(report, "Surplus scheduled snapshots are deleted after the next one, or a day after a restore.");
   return report;
 }
 
