@@ -24,8 +24,8 @@ END
 """
 
 
-def smbclient(host, commands):
-    return f"smbclient //{host}/share --user=ada%secret --command='{commands}'"
+def smbclient(host, commands, name="ada"):
+    return f"smbclient //{host}/share --user={name}%secret --command='{commands}'"
 
 
 def alone(site):
@@ -42,6 +42,12 @@ def alone(site):
     expect("a file that is read by another letter case", user.run("cat copy; ls /mnt/share/Team"), "text\nReport.txt\n")
     user.run(smbclient("client", "del Team/Report.txt"))
     expect("the recycle bin", user.run("cat /mnt/share/.recycle/Team/Report.txt"), "text\n")
+
+    gateway.run(TYPES_THE_PASSWORD + "useradd --uid 2001 --groups users bob; smbpasswd -a bob")
+    user.run(smbclient("client", "mkdir Plans; put doc Plans/shared"))
+    user.run("echo by bob >doc; " + smbclient("client", "put doc Plans/shared; put doc Plans/own", "bob"))
+    user.run(smbclient("client", "del Plans/own", "bob"))
+    expect("a second user's files", user.run("cd /mnt/share; cat Plans/shared .recycle/Plans/own"), "by bob\n" * 2)
 
 
 def versions(site):
