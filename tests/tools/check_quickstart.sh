@@ -43,7 +43,7 @@ mount -t tmpfs tmpfs /tmp
 mkfs.ext4 -q -I 512 /run/scratch/var-tmp 12G
 mount -o loop /run/scratch/var-tmp /var/tmp
 rmdir /var/tmp/lost+found
-read -r -a quickstart < <(tools/dev/readme-commands "On one machine" 1 | sed -n '1s/#.*//p')
+read -r -a quickstart < <(tools/dev/readme-commands "Try it on one machine" 1 | sed -n '1s/#.*//p')
 
 expect_nothing_left() { [[ -z $(find /tmp /var/tmp -mindepth 1) ]] || fail "$1 leaves $(find /tmp /var/tmp -mindepth 1)"; }
 
