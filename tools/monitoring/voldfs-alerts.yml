@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md describes them.
+# Alert rules for Prometheus. docs/monitoring.md says how to install them.
 #
 # Every node reports the voldfs_cluster_ series of the whole cluster. The rules merge these views, so that a fault gives
 # one alert. The label "job" tells clusters apart.
