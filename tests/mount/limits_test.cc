@@ -372,11 +372,13 @@ TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
   const pid_t brick = volume.brick(0).pid();
   // OpenSSL 3.5 takes 1 MiB more than 3.0, and 10 KiB more for each connection.
   const bool has_larger_tls = ::OpenSSL_version_num() >= 0x30100000;
-  const uint64_t idle = resident_kib(brick);
+  // Its own memory. How much of the program and its libraries is mapped depends on the page cache, by 2 MiB.
+  const std::string status = read_text("/proc/" + std::to_string(brick) + "/status");
+  const uint64_t idle = std::stoull(status.substr(status.find("RssAnon:") + sizeof "RssAnon"));
   RecordProperty("idle_kib", std::to_string(idle));
   ASSERT_GT(idle, 0u);
   if (!kSanitized) {
-    EXPECT_LT(idle, (has_larger_tls ? 16 : 14) * kMib);
+    EXPECT_LT(idle, (has_larger_tls ? 5 : 3) * kMib);
   }
   constexpr size_t kConnections = 1000, kOfASession = 60;
   const auto map = map_of(volume);
