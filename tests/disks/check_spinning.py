@@ -269,6 +269,11 @@ def hung_primary(build, work):
     hung(build, work, is_primary=True)
 
 
+def recent_period():
+    """The primary forgets what the replicas have read whenever this changes; see brick/replica/stream/limits.h."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME) // 30
+
+
 def cold_writes(build, work):
     """Each replica reads the page of a partial write beforehand, but not one that it has just had."""
     volume = SpinningSet(build, work, "cold")
@@ -293,7 +298,12 @@ def cold_writes(build, work):
 
     for pages, mib in sizes.items():
         image, offsets = volume.top / f"image{pages}", scattered(pages, mib * MIB)
+        period = recent_period()
         cold, warm = write_all(image, offsets), write_all(image, offsets)
+        while recent_period() != period:
+            period = recent_period()
+            write_all(image, offsets)
+            warm = write_all(image, offsets)
         print(f"{pages} pages: {cold} prefetches, and {warm} in the second pass", flush=True)
         expect_at_least(f"prefetches of each replica for {pages} cold pages", min(cold), 1)
         # The primary's table of recent items forgets one that collides with another.
