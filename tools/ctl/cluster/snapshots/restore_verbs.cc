@@ -112,8 +112,8 @@ Report report_of_restore(const VolumeSnapshots& from, const std::string& path, c
   report.note = fmt::format("To undo it: voldctl snapshot restore {}@{}{}\nThat snapshot stays until you delete it.",
                             from.name(), done.undo->name, path == "/" ? "" : " " + quoted_for_shell(path));
   if (done.is_path_new)
-    add_note(report, fmt::format("Snapshot {} does not have {}, so it has been removed.", from.chosen[0].name,
-                                 quote_for_message(path)));
+    add_note(report, fmt::format("{} was removed, because snapshot {} does not have it.", quote_for_message(path),
+                                 from.chosen[0].name));
   for (const std::string& each : done.ended_quotas)
     add_note(report, "The quota of " + quote_for_message(each) + " has ended with its directory. Set the limit again.");
   return report;
