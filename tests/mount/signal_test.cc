@@ -356,9 +356,11 @@ TEST_F(SignalFault, Deadly_AfterTheBrickHasMadeTheName_TheNameIsNotMissing) {
   ASSERT_FALSE(std::filesystem::exists(volume_.mount() / "made"));
   ASSERT_EQ(::kill(volume_.client(1).pid(), SIGSTOP), 0);
   Child child([&] { return ::access(made.c_str(), F_OK) != 0 && ::symlink("a", made.c_str()) == 0 ? 0 : 1; });
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
-    return is_symlink(volume_.brick_path(0) / "made") || is_symlink(volume_.brick_path(1) / "made");
-  }));
+  // A brick that is killed before it has set the id takes the name away again.
+  const auto has_id = [&](size_t brick) {
+    return ::lgetxattr((volume_.brick_path(brick) / "made").c_str(), "trusted.voldfs.id", nullptr, 0) > 0;
+  };
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return has_id(0) || has_id(1); }));
   for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   ASSERT_EQ(::kill(volume_.client(1).pid(), SIGCONT), 0);
   child.signal(SIGKILL);
