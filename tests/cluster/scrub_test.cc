@@ -83,13 +83,27 @@ class SharedScrubFault : public MaintenanceFault {
         if (job.kind == JobKind::kScrub && job.done > 0) shows_progress_ = true;
       save(walk, at);
     };
+    dht::Maintenance::Brick& other = victim == 1 ? member : leader;
+    other.chores = [this, chores = other.chores] {
+      has_other_paused_ = is_other_to_pause_.load();
+      return has_other_paused_ ? dht::Chores{} : chores();
+    };
     look_after(leader);
     look_after(member);
     ASSERT_TRUE(wait_until(kScrubDeadlineMs, [&] { return is_far(cursor(1)) && is_far(cursor(2)); }));
     maintenances_.erase(victim);
   }
+  // Until the victim asks for a scrub again. Otherwise the other brick may have one alone, and the victim the next:
+  // both from the cursor, but the listings would be those of two scrubs.
+  void pause_other_brick() {
+    is_other_to_pause_ = true;
+    ASSERT_TRUE(wait_until(kScrubDeadlineMs, [this] { return has_other_paused_.load(); }));
+  }
   void expect_scrub_to_go_on(uint16_t restarted) {
     look_after(restarted);
+    const auto has_asked = [&] { return cluster_.brick(restarted).scrub_mailbox().answer({}, {}, 0).ticket != 0; };
+    ASSERT_TRUE(wait_until(kScrubDeadlineMs, [&] { return has_asked() || is_clean(restarted); }));
+    is_other_to_pause_ = false;
     ASSERT_TRUE(await_scrubs());
     EXPECT_EQ(requests(restarted, "set_grow"), 0U);  // of the first pass
     EXPECT_LT(requests(restarted, "readdir"), 2 * directory_copies(restarted));
@@ -100,6 +114,7 @@ class SharedScrubFault : public MaintenanceFault {
   }
 
   std::atomic<bool> shows_progress_ = false;  // brick 2 has
+  std::atomic<bool> is_other_to_pause_ = false, has_other_paused_ = false;
   std::map<uint16_t, dht::Maintenance> maintenances_;
 };
 
@@ -135,6 +150,7 @@ INSTANTIATE_TEST_SUITE_P(Each, InterruptedScrubFault, testing::Values(1, 2));
 
 TEST_P(InterruptedScrubFault, Restart_GoesOnFromTheCursor) {
   ASSERT_NO_FATAL_FAILURE(interrupt_scrub(GetParam()));
+  ASSERT_NO_FATAL_FAILURE(pause_other_brick());
   cluster_.kill(GetParam());
   cluster_.restart(GetParam());
   expect_scrub_to_go_on(GetParam());
@@ -159,6 +175,7 @@ INSTANTIATE_TEST_SUITE_P(Each, InterruptedScrubOfSetsFault, testing::Values(1, 2
 
 TEST_P(InterruptedScrubOfSetsFault, HandOver_GoesOnFromTheCursor) {
   ASSERT_NO_FATAL_FAILURE(interrupt_scrub(GetParam()));
+  ASSERT_NO_FATAL_FAILURE(pause_other_brick());
   EmbeddedReplicas& set = cluster_.replicas(GetParam());
   const size_t next = set.secondary();
   const nlohmann::json command = {{"command", "hand-over"}, {"to", set.entries().at(next).id.uuid()}};
