@@ -12,7 +12,7 @@
 
 namespace voldfs::replica {
 
-// The messages of heal and verification. Their payloads are described in docs/design/heal.md.
+// The messages of heal and verification. Their payloads are described in docs/reference/replica-heal.md.
 enum class HealMessage : uint16_t {
   kAlive = 64,
   kPart = 65,

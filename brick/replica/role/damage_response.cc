@@ -109,7 +109,7 @@ Result<std::unique_ptr<Panel>> DamageResponse::take_panel() {
 }
 
 void DamageResponse::met_corruption(std::string_view name) {
-  if (!term_.context.hand_overs.spend({}, 1, term_.context.patience.stable_ms())) return;
+  if (!term_.context.hand_overs.spend(HandOverCause::kCorruption, 1, term_.context.patience.stable_ms())) return;
   term_.context.copy.tell(path_below("?", std::string(name)), kNeedsFsckReason);
   if (const Id successor = membership_.best_successor(); !successor.is_none()) hand_over_(successor);
 }
@@ -117,7 +117,8 @@ void DamageResponse::met_corruption(std::string_view name) {
 // Seldom, because the heal begins anew under the successor, which may have damage of its own.
 bool DamageResponse::give_way(const Item& damaged) {
   const Id reader = find_reader(damaged);
-  if (reader.is_none() || !term_.context.hand_overs.spend(kEndOfKeys, 1, kSweepEveryMs)) return false;
+  if (reader.is_none() || !term_.context.hand_overs.spend(HandOverCause::kDamagedHealSource, 1, kSweepEveryMs))
+    return false;
   hand_over_(reader);
   return true;
 }
@@ -164,7 +165,8 @@ void DamageResponse::hand_over_for(const InodeKey& key, const Id& reader) {
   // The request for which the last primary has handed over gets its turn first.
   wait_while([&] { return !reader.is_none(); }, began_ms_ + patience.recovery_ms());
   if (term_.commits.is_closed()) term_.sequencer.cut();  // as in suspect()
-  else if (!reader.is_none() && term_.context.hand_overs.spend(key, kHandOversPerInodeMax, patience.stable_ms()))
+  else if (!reader.is_none() && term_.context.hand_overs.spend(HandOverCause::kDamagedInode, kHandOversPerInodeMax,
+                                                               patience.stable_ms(), key))
     hand_over_(reader);
 }
 

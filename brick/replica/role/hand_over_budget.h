@@ -1,6 +1,8 @@
 #pragma once
 
+#include <cstdint>
 #include <map>
+#include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/base/mutex.h"
@@ -8,17 +10,19 @@
 
 namespace voldfs::replica {
 
+enum class HandOverCause : uint8_t { kSlowness, kCorruption, kDamagedHealSource, kDamagedInode };
+
 // Keeps the primary's role from circling among replicas that each have damage, or each seem slow. It outlasts the
 // terms. Any thread.
 class HandOverBudget {
  public:
-  // Counts a hand-over for the inode `cause`, or for slowness if that is none. False: there have been `count_max`
+  // Counts a hand-over. Each cause has its own count, and within it each `inode`. False: there have been `count_max`
   // within `period_ms` of the first.
-  bool spend(const InodeKey& cause, unsigned count_max, int64_t period_ms) {
+  bool spend(HandOverCause cause, unsigned count_max, int64_t period_ms, const InodeKey& inode = {}) {
     const MutexLock lock(mutex_);
     std::erase_if(spent_, [](const auto& each) { return each.second.ends_ms <= boottime_ms(); });
-    Spent& spent = spent_.try_emplace(cause, Spent{boottime_ms() + period_ms}).first->second;
-    if (spent.count == count_max) return false;
+    Spent& spent = spent_.try_emplace({cause, inode}, Spent{boottime_ms() + period_ms}).first->second;
+    if (spent.count >= count_max) return false;
     ++spent.count;
     return true;
   }
@@ -30,7 +34,7 @@ class HandOverBudget {
   };
 
   Mutex<LockLevel::kLeaf> mutex_;
-  std::map<InodeKey, Spent> spent_ GUARDED_BY(mutex_);
+  std::map<std::pair<HandOverCause, InodeKey>, Spent> spent_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::replica

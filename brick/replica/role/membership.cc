@@ -132,7 +132,7 @@ void Membership::run() {
     if (samples) sampled_ms = now_ms;
     if (const Slowness own = may_act && samples ? judge_paces() : Slowness::kNone;
         own != Slowness::kNone && !successor_among(goal).is_none() &&
-        term_.context.hand_overs.spend({}, kSlowHandOversMax, patience_.slow_hand_overs_ms()))
+        term_.context.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, patience_.slow_hand_overs_ms()))
       return abdicate(own, goal);
     if (samples) plan_chain(goal, may_act);
     pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;

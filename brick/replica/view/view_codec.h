@@ -8,7 +8,7 @@
 #include "brick/base/result.h"
 #include "brick/replica/view/heartbeat.h"
 
-// The bytes are described in docs/design/views.md. Decoding fails with EBADMSG.
+// The bytes are described in docs/reference/replica-views.md. Decoding fails with EBADMSG.
 namespace voldfs::replica::views {
 
 // Message types of a kVotes link. The side that has dialed sends the requests.
