@@ -247,11 +247,12 @@ TEST_F(Heal, ManySmallFiles_TakeFewRoundTrips) {
 using HealSlow = Heal;
 
 TEST_F(HealSlow, RemovedDirectoryWithMoreFilesThanAReportHolds_LeavesNothing) {
+  constexpr size_t kFiles = kReportEntriesMax + 100;
   std::filesystem::create_directory(source.path("dir"));
-  for (size_t i = 0; i < kReportEntriesMax + 100; ++i) source.overwrite("dir/" + std::to_string(i), 0, "");
+  for (size_t i = 0; i < kFiles; ++i) source.overwrite("dir/" + std::to_string(i), 0, "");
   join_and_leave();
-  rename("dir", "gone");
-  std::filesystem::remove_all(source.path("gone"));
+  for (size_t i = 0; i < kFiles; ++i) unlink("dir/" + std::to_string(i));
+  unlink("dir", AT_REMOVEDIR);
   heal_and_compare();
   EXPECT_LE(stat_of(target.path(".voldfs/replica/staging")).st_size, kEmptyStagingBytesMax);
 }
