@@ -104,27 +104,39 @@ void play_mover_points(MoverFault fault, uint64_t first, uint64_t stride) {
   }
 }
 
-std::string name_of_mover_fault(const testing::TestParamInfo<MoverFault>& info) {
+std::string name_of_mover_fault(MoverFault fault) {
   constexpr const char* kWords[] = {"MoversDie", "AskedBrickDies", "EverythingDies", "AskedDiskLosesPower",
                                     "AllDisksLosePower"};
-  return kWords[static_cast<size_t>(info.param)];
+  return kWords[static_cast<size_t>(fault)];
 }
 
+// The requests for one fault are too many for the time limit of one test.
+constexpr uint64_t kMoverPointParts = 8;
+
 class MoverPointsFault : public testing::TestWithParam<MoverFault> {};
-class MoverPointsFaultSlow : public MoverPointsFault {};
+class MoverPointsFaultSlow : public testing::TestWithParam<std::tuple<MoverFault, uint64_t>> {};
 
 TEST_P(MoverPointsFault, AtSomeRequests_NothingIsLost) {
   const uint64_t stride = environment("VOLDFS_STRIDE", 83);
   play_mover_points(GetParam(), begin_with_seed() % stride, stride);
 }
 
-TEST_P(MoverPointsFaultSlow, AtEachRequest_NothingIsLost) { play_mover_points(GetParam(), 0, 1); }
+TEST_P(MoverPointsFaultSlow, AtEachRequest_NothingIsLost) {
+  const auto [fault, part] = GetParam();
+  play_mover_points(fault, part, kMoverPointParts);
+}
 
 const auto kMoverFaults =
     testing::Values(MoverFault::kMoversDie, MoverFault::kAskedBrickDies, MoverFault::kEverythingDies,
                     MoverFault::kAskedDiskLosesPower, MoverFault::kAllDisksLosePower);
-INSTANTIATE_TEST_SUITE_P(All, MoverPointsFault, kMoverFaults, name_of_mover_fault);
-INSTANTIATE_TEST_SUITE_P(All, MoverPointsFaultSlow, kMoverFaults, name_of_mover_fault);
+INSTANTIATE_TEST_SUITE_P(All, MoverPointsFault, kMoverFaults,
+                         [](const auto& each) { return name_of_mover_fault(each.param); });
+INSTANTIATE_TEST_SUITE_P(All, MoverPointsFaultSlow,
+                         testing::Combine(kMoverFaults, testing::Range(uint64_t{0}, kMoverPointParts)),
+                         [](const auto& each) {
+                           return fmt::format("{}_{}", name_of_mover_fault(std::get<0>(each.param)),
+                                              std::get<1>(each.param));
+                         });
 
 }  // namespace
 }  // namespace voldfs::test
