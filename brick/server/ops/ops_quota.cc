@@ -4,6 +4,7 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/server/ops/operations.h"
+#include "brick/server/state/server_state.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/xattr.h"
