@@ -37,7 +37,7 @@ def check_quota(node: nodes.Node) -> None:
     wanted = {"name": "vol", "state": "present", "directory": "/.limited", "quota": "10.0MB"}
     assert module(node, "gluster_volume", **wanted)["changed"]
     assert not module(node, "gluster_volume", **wanted)["changed"]
-    assert "quota exceeded" in node.run("truncate -s 11M /srv/mnt/.limited/file").stderr
+    assert "quota exceeded" in node.run("dd if=/dev/zero of=/srv/mnt/.limited/file bs=1M count=20").stderr
 
 
 def main():
