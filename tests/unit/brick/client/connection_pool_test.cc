@@ -33,12 +33,14 @@ bool waiter_gets_what_is_released() {
   Slot *taken = nullptr, *second = nullptr;
   std::thread([&] { stay_on(0), taken = pool.acquire(); }).join();
   std::atomic<pid_t> waits = 0;
+  std::atomic<bool> has_acquired = false;  // its wait is short, and a busy machine can miss it
   std::thread waiter([&] {
     stay_on(1);
     waits = ::gettid();
     second = pool.acquire();
+    has_acquired = true;
   });
-  while (waits == 0 || !sleeps(waits)) std::this_thread::yield();
+  while (!has_acquired && (waits == 0 || !sleeps(waits))) std::this_thread::yield();
   pool.release(taken);
   waiter.join();
   return second == taken;
