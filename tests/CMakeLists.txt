@@ -31,7 +31,7 @@ endfunction()
 # Label and time limit of a test by the end of its suite's name.
 function(voldfs_discover_tests executable label timeout_s)
   if(VOLDFS_SANITIZE)
-    math(EXPR timeout_s "4 * ${timeout_s}")
+    math(EXPR timeout_s "8 * ${timeout_s}")
   endif()
   math(EXPR timeout_slow_s "10 * ${timeout_s}")  # a directory of a million files takes ten minutes on a slow machine
   voldfs_discover_kind(${executable} "-*Fault.*:*Slow.*" ${label} ${timeout_s})

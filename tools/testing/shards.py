@@ -12,7 +12,7 @@ from testing import ctest
 from testing.ctest import Failed, Result, Test
 from testing.report import Report, minutes
 from testing.sample import shuffled
-from testing.suite import CPUS, TESTS_PER_CPU, Suite
+from testing.suite import Suite
 
 SHARD_S = 30 * 60
 BATCH_S = 15 * 60  # of one run of ctest: what an interruption loses, and by about what a shard misses its time
@@ -157,7 +157,7 @@ class Shards:
             self.work(title, lambda shard: self.run_batch(shard, suite, batch, done))
             seconds = time.monotonic() - begin
             if not suite.kernel:  # leave out the time for which the last tests ran alone
-                seconds = sum(result.seconds for result in self.report.results[earlier:]) / (CPUS * TESTS_PER_CPU)
+                seconds = sum(result.seconds for result in self.report.results[earlier:]) / suite.tests_at_once
             size = max(size, int(size * min(4, BATCH_S / max(1, seconds))))
         if {test.name for test in chosen} <= set(done):
             self.done[title] = [title]

@@ -14,7 +14,6 @@ from testing.report import Report
 
 SOURCE = Path(__file__).resolve().parents[2]
 CPUS = len(os.sched_getaffinity(0))
-TESTS_PER_CPU = 3  # at a time; they wait more than they compute
 GUEST_QUICK_S, GUEST_S = 1800, 6 * 3600
 OUTPUT_KEPT_BYTES = 16 << 20  # of a failed test
 SANITIZER_OPTIONS = {
@@ -51,6 +50,11 @@ class Suite:
         """Where ctest runs."""
         return self.build / f"kernel-{self.kernel}" if self.kernel else self.build
 
+    @property
+    def tests_at_once(self) -> int:
+        """Tests wait more than they compute, but not with the thread sanitizer. More at once would starve them."""
+        return CPUS + 1 if self.preset == "tsan" else CPUS * 3
+
     def prepare(self, report: Report) -> None:
         compile_targets(report, self.preset, self.build, self.targets, self.is_strict)
         if self.daemons:
@@ -78,7 +82,7 @@ class Suite:
         has_tsan = "tsan" in (self.preset, self.daemons)
         wrapper: list[str | Path] = ["setarch", "--addr-no-randomize"] if has_tsan else []
         if not self.kernel:
-            return [*wrapper, "ctest", "--parallel", str(CPUS * TESTS_PER_CPU)]
+            return [*wrapper, "ctest", "--parallel", str(self.tests_at_once)]
         return [SOURCE / "tools/on-kernel", f"--timeout={GUEST_QUICK_S if self.is_quick else GUEST_S}",
                 f"--read={self.build}", f"--write={self.directory}", self.kernel, *wrapper,
                 "sh", "-c", 'exec ctest --parallel "$(($(nproc) > 1 ? $(nproc) + 1 : 1))" "$@"', "-"]
