@@ -44,14 +44,31 @@ int change_volume_at_random(dht::Volume& volume, std::mt19937_64& random) {
   return written != 0 ? written : flushed;
 }
 
-void expect_clean_verification(Cluster& cluster, uint16_t brick) {
-  const size_t primary = cluster.replicas(brick).primary();
-  ASSERT_EQ(cluster.command(brick, primary, {{"command", "verify"}}).value("error", ""), "");
+// Returns the result, the refusal, or nothing if `primary` has lost its role.
+nlohmann::json verify_at(Cluster& cluster, uint16_t brick, size_t primary) {
   nlohmann::json result;
-  ASSERT_TRUE(eventually([&] {
+  const auto has_ended = [&] {
     result = cluster.replicas(brick).status(primary)["verification"];
-    return result["running"] == false;
-  }));
+    return result["running"] != true;
+  };
+  EXPECT_TRUE(eventually(has_ended));  // one that an earlier primary has begun
+  if (auto answer = cluster.command(brick, primary, {{"command", "verify"}}); answer.contains("error")) return answer;
+  EXPECT_TRUE(eventually(has_ended));
+  return result;
+}
+
+// A primary takes a very busy CPU for a slow link, and hands over. Only that excuses a verification that fails.
+void expect_clean_verification(Cluster& cluster, uint16_t brick) {
+  EmbeddedReplicas& set = cluster.replicas(brick);
+  nlohmann::json result;
+  for (bool is_due = true; is_due;) {
+    ASSERT_TRUE(set.await_settled()) << set.describe();
+    const size_t primary = set.primary();
+    const auto term = [&] { return set.status(primary).at("view").at("term").get<uint64_t>(); };
+    const uint64_t began_in = term();
+    result = verify_at(cluster, brick, primary);
+    is_due = result["error"] != "" && eventually([&] { return term() != began_in; });
+  }
   EXPECT_EQ(result["error"], "");
   EXPECT_GT(result["inodes"], 10);
   EXPECT_EQ(result["differences"].dump(), "[]");
@@ -82,7 +99,6 @@ TEST(ReplicaHealFaultSlow, ReplicasFailInTurnUnderChanges_EachHealLeavesNoDiffer
     }
     ASSERT_TRUE(await_changes());
     set.start(victim);
-    ASSERT_TRUE(set.await_settled()) << set.describe();
     expect_clean_verification(cluster, brick);
   }
   writer = {};
