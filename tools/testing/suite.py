@@ -73,6 +73,7 @@ class Suite:
         variables = {name: f"{os.environ.get(name, default)}:{own}" for name, default in SANITIZER_OPTIONS.items()}
         if self.daemons:
             variables["VOLDFS_TEST_DAEMONS"] = str(SOURCE / "build" / self.daemons / "bin")
+        if self.daemons or self.preset == "tsan":
             variables["VOLDFS_TEST_TIME_SCALE"] = os.environ.get("VOLDFS_TEST_TIME_SCALE", "4")
         return os.environ | variables
 
