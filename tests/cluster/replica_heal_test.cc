@@ -67,7 +67,7 @@ void expect_clean_verification(Cluster& cluster, uint16_t brick) {
     const auto term = [&] { return set.status(primary).at("view").at("term").get<uint64_t>(); };
     const uint64_t began_in = term();
     result = verify_at(cluster, brick, primary);
-    is_due = result["error"] != "" && eventually([&] { return term() != began_in; });
+    is_due = !result.value("error", "no result").empty() && eventually([&] { return term() != began_in; });
   }
   EXPECT_EQ(result["error"], "");
   EXPECT_GT(result["inodes"], 10);
