@@ -53,7 +53,7 @@ class Suite:
     @property
     def tests_at_once(self) -> int:
         """Tests wait more than they compute, but not with the thread sanitizer. More at once would starve them."""
-        return CPUS + 1 if self.preset == "tsan" else CPUS * 3
+        return CPUS + 1 if "tsan" in (self.preset, self.daemons) else CPUS * 3
 
     def prepare(self, report: Report) -> None:
         compile_targets(report, self.preset, self.build, self.targets, self.is_strict)
