@@ -56,7 +56,7 @@ Explained<void> Supervisor::keep_up(const Id& id, std::optional<pid_t> server, c
                                     const std::string& conf) {
   Brick& brick = bricks_[id];
   reap(brick);
-  brick.asked_ms = 0;
+  if (brick.child == 0) brick.asked_ms = 0;  // a brick gives up its lock before it ends, and that end is no failure
   if (server) {
     if (brick.next_try_ms && boottime_ms() > brick.next_try_ms + kDelayMaxMs)
       brick.delay_ms = brick.next_try_ms = 0;  // it stays up

@@ -11,6 +11,7 @@
 
 #include "brick/base/clock.h"
 #include "mgmt/util/files.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/private_directory.h"
 
 namespace voldfs::mgmt {
@@ -47,6 +48,26 @@ TEST_F(SupervisorTest, Systemd_BrickIsDown_ItsUnitIsEndedOnceItsVolumeIsNoMore) 
     std::this_thread::sleep_for(1ms);
   }
   EXPECT_EQ(told(), "disable --now --no-block voldbrick@" + brick_.uuid() + ".service\n");
+}
+
+TEST_F(SupervisorTest, Fork_BrickIsWantedAgainWhileItEnds_IsStartedWithoutAComplaint) {
+  std::ofstream(top_ + "/brick") << "#!/bin/sh\ntrap '' TERM\ncd " << top_ << "\necho start >>told\n"
+                                 << "while [ -e brick ] && [ ! -e end ]; do sleep 0.01; done\n";
+  fs::permissions(top_ + "/brick", fs::perms::owner_all);
+  Supervisor supervisor({.program = top_ + "/brick", .log_dir = top_, .systemd = false});
+  ASSERT_TRUE(supervisor.keep_up(brick_, std::nullopt, top_, ""));
+  ASSERT_TRUE(test::eventually([&] { return told() == "start\n"; }));
+  ASSERT_FALSE(supervisor.bring_down(brick_, std::nullopt, top_));
+  ASSERT_TRUE(supervisor.keep_up(brick_, std::nullopt, top_, ""));
+  std::ofstream(top_ + "/end") << "now";
+  std::string complaint;
+  EXPECT_TRUE(test::eventually([&] {
+    const auto up = supervisor.keep_up(brick_, std::nullopt, top_, "");
+    if (told() == "start\nstart\n") return true;
+    if (!up) complaint = up.error();
+    return false;
+  }));
+  EXPECT_EQ(complaint, "");
 }
 
 TEST_F(SupervisorTest, Fork_BrickKeepsDying_IsStartedLessAndLessOften) {
