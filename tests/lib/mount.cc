@@ -32,6 +32,7 @@
 #include "dht/map/secret.h"
 #include "dht/map/volume_map.h"
 #include "tests/lib/endless_rebalance.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/machine.h"
 #include "tests/lib/programs.h"
@@ -417,14 +418,15 @@ int MountedVolume::check_bricks(bool may_have_orphans) {
   Process check("voldcheck", arguments, log);
   if (!wait_until(kCheckMs, [&check] { return !check.is_running(); })) return -1;
   if (check.terminate(1'000) == 0) return 0;
-  int errors = 0, orphans = 0;
+  int errors = 0, tolerated = 0;
   std::ifstream lines(log);
   for (std::string line; std::getline(lines, line);) {
-    const bool orphan = line.starts_with("error orphan ");
-    orphans += orphan;
-    errors += line.starts_with("error ") && !(orphan && may_have_orphans);
+    if (!line.starts_with("error ")) continue;
+    // An idle primary may store the cursor of its search for orphans between the others' death and its own.
+    const bool is_cursor = line.ends_with(" in: trusted.voldfs.orphans");
+    ++(is_cursor || (may_have_orphans && line.starts_with("error orphan ")) ? tolerated : errors);
   }
-  return errors + orphans == 0 ? -1 : errors;  // it complains of something else
+  return errors + tolerated == 0 ? -1 : errors;  // it complains of something else
 }
 
 std::filesystem::path MountedVolume::mount(const std::string& options, const std::string& source) {
@@ -461,7 +463,15 @@ void MountedVolume::end(Mount& mount) {
 }
 
 nlohmann::json MountedVolume::brick_status(size_t index) const {
-  if (is_replicated()) return replicas(index).brick_status(replicas(index).primary());
+  if (is_replicated()) {
+    nlohmann::json status;
+    // The primary may hand over before it answers. Only a replica that serves has leases.
+    EXPECT_TRUE(eventually([&] {
+      status = replicas(index).brick_status(replicas(index).primary());
+      return status.contains("leases");
+    }));
+    return status;
+  }
   client::BrickAddress address;
   address.host = "127.0.0.1";
   address.port = bricks_[index].reserved.port;

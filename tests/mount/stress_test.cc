@@ -207,7 +207,7 @@ class StressFault : public Stress {
 
   // Nobody keeps a file that a mount passes through for writing, so that there is nothing to take back.
   bool pins_files() const { return GetParam().options.front().empty(); }
-  // Of the bricks that run now.
+  // Of the bricks that run now. A restart or a new primary begins at 0.
   uint64_t count(const char* what) const {
     uint64_t sum = 0;
     for (size_t brick = 0; brick < kBricks; ++brick) sum += volume_.brick_status(brick)["leases"][what].get<uint64_t>();
@@ -237,7 +237,11 @@ class StressFault : public Stress {
       signal_all_but(own, SIGSTOP);
       operation();
       signal_all_but(own, SIGCONT);
-      if (count("expiries") == before) --operations_;
+      if (count("expiries") > before) {
+        ++expiries_;
+      } else {
+        --operations_;
+      }
     };
   }
   void signal_all_but(size_t own, int signal) {
@@ -246,7 +250,7 @@ class StressFault : public Stress {
   }
 
   std::mt19937_64 random_{seed_};
-  uint64_t operations_ = 0, recalls_ = 0;
+  uint64_t operations_ = 0, recalls_ = 0, expiries_ = 0;
 };
 
 TEST_P(StressFault, Content_BricksKilledAndCutOff_IsWhatWasPutThere) {
@@ -262,14 +266,14 @@ TEST_P(StressFault, Tree_BricksKilledAndCutOff_IsAsOnTheLocalFileSystem) {
 }
 
 TEST_P(StressFault, Content_OthersFrozen_IsWhatWasPutThere) {
-  has_met_fault_ = [this] { return count("expiries") > 0 || pins_files(); };
+  has_met_fault_ = [this] { return expiries_ > 0 || pins_files(); };
   change_content(with_frozen_mounts());
   EXPECT_TRUE(has_met_fault_());
 }
 
 TEST_P(StressFault, Tree_OthersFrozen_IsAsOnTheLocalFileSystem) {
   other_user_ = 0;  // his process would close the readers' files as it ends, and wait for their mounts
-  has_met_fault_ = [this] { return count("expiries") > 0; };
+  has_met_fault_ = [this] { return expiries_ > 0; };
   change_tree(with_frozen_mounts());
   EXPECT_TRUE(has_met_fault_());
 }
