@@ -40,10 +40,12 @@ class Suite:
     is_quick: bool = False  # the guest gets the quick selection
     daemons: str | None = None  # the preset of voldbrick and voldfs, if it is another
     is_strict: bool = False  # warnings are errors
+    is_serial: bool = False
 
     def __str__(self) -> str:
         return (self.preset + (f" with daemons of {self.daemons}" if self.daemons else "")
-                + (f" under kernel {self.kernel}" if self.kernel else ""))
+                + (f" under kernel {self.kernel}" if self.kernel else "")
+                + (", one at a time" if self.is_serial else ""))
 
     @property
     def directory(self) -> Path:
@@ -53,6 +55,8 @@ class Suite:
     @property
     def tests_at_once(self) -> int:
         """Tests wait more than they compute, but not with the thread sanitizer. More at once would starve them."""
+        if self.is_serial:
+            return 1
         return CPUS + 1 if "tsan" in (self.preset, self.daemons) else CPUS * 3
 
     def prepare(self, report: Report) -> None:
