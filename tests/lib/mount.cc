@@ -401,9 +401,7 @@ void MountedVolume::stop_brick(size_t index) {
 
 void MountedVolume::stop_rebalance() { rebalance_.reset(); }
 
-int MountedVolume::check_bricks(bool may_have_orphans) {
-  stop_rebalance();
-  is_checked_ = true;
+std::optional<std::vector<std::string>> MountedVolume::kill_and_check(const std::filesystem::path& log) {
   std::vector<std::string> arguments{"--map=" + map_file().string()};
   if (is_replicated()) arguments.emplace_back("--compare");
   for (size_t i = 0; is_replicated() && i < bricks_.size(); i++) replicas(i).start_all();
@@ -414,19 +412,31 @@ int MountedVolume::check_bricks(bool may_have_orphans) {
     for (size_t other = 1; is_replicated() && other < replicas(i).size(); other++)
       arguments.push_back(replicas(i).path(other));
   }
-  const std::filesystem::path log = directory_ / "voldcheck.log";
   Process check("voldcheck", arguments, log);
-  if (!wait_until(kCheckMs, [&check] { return !check.is_running(); })) return -1;
-  if (check.terminate(1'000) == 0) return 0;
-  int errors = 0, tolerated = 0;
+  if (!wait_until(kCheckMs, [&check] { return !check.is_running(); })) return std::nullopt;
+  std::vector<std::string> errors;
+  if (check.terminate(1'000) == 0) return errors;
   std::ifstream lines(log);
-  for (std::string line; std::getline(lines, line);) {
-    if (!line.starts_with("error ")) continue;
-    // An idle primary may store the cursor of its search for orphans between the others' death and its own.
-    const bool is_cursor = line.ends_with(" in: trusted.voldfs.orphans");
-    ++(is_cursor || (may_have_orphans && line.starts_with("error orphan ")) ? tolerated : errors);
+  for (std::string line; std::getline(lines, line);)
+    if (line.starts_with("error ")) errors.push_back(line);
+  if (errors.empty()) return std::nullopt;  // it complains of something else
+  return errors;
+}
+
+int MountedVolume::check_bricks(bool may_have_orphans) {
+  stop_rebalance();
+  is_checked_ = true;
+  auto errors = kill_and_check(directory_ / "voldcheck.log");
+  if (!errors) return -1;
+  if (may_have_orphans) std::erase_if(*errors, [](const auto& line) { return line.starts_with("error orphan "); });
+  // An idle primary may store the cursor of its search for orphans between the others' death and its own. The next
+  // start must end that difference.
+  const auto is_cursor = [](const std::string& line) { return line.ends_with(" in: trusted.voldfs.orphans"); };
+  if (std::ranges::any_of(*errors, is_cursor)) {
+    const auto again = kill_and_check(directory_ / "voldcheck-again.log");
+    if (again && std::ranges::none_of(*again, is_cursor)) std::erase_if(*errors, is_cursor);
   }
-  return errors + tolerated == 0 ? -1 : errors;  // it complains of something else
+  return static_cast<int>(errors->size());
 }
 
 std::filesystem::path MountedVolume::mount(const std::string& options, const std::string& source) {
@@ -502,7 +512,7 @@ std::string MountedVolume::logs() const {
   std::ostringstream out;
   for (const auto& entry : std::filesystem::directory_iterator(directory_))
     if (entry.path().extension() == ".log")
-      out << "--- " << entry.path().filename() << "\n" << std::ifstream(entry.path()).rdbuf();
+      out << "--- " << entry.path().filename() << "\n" << contents(entry.path());
   return out.str();
 }
 

@@ -160,6 +160,8 @@ class MountedVolume {
   void add_replicas(size_t index, dht::BrickEntry& entry);
   std::filesystem::path start_mount(const std::string& options, const std::string& source, const std::string& network);
   void end(Mount& mount);
+  // The lines of voldcheck's errors; none: it does not end, or cannot look.
+  std::optional<std::vector<std::string>> kill_and_check(const std::filesystem::path& log);
 
   Options options_;
   const PrivateDirectory private_;
