@@ -59,6 +59,15 @@ class ReplicaRecoveryFault : public testing::Test {
     EXPECT_TRUE(counters >> rchar >> read >> wchar >> written);
     return read + written;
   }
+  // By the logs, because a primary's status forgets the heals when it hands over.
+  size_t heals_ended(bool is_full) {
+    std::istringstream lines(site_->volume().logs());
+    size_t count = 0;
+    const std::string kind = fmt::format(" full={} ", is_full);
+    for (std::string line; std::getline(lines, line);)
+      if (line.find(" heal_ended ") != std::string::npos && line.find(kind) != std::string::npos) ++count;
+    return count;
+  }
   void cut_all_power() {
     for (size_t i = 0; i < set().size(); ++i) site_->inflict(Outage::kFreeze, i);
     for (size_t i = 0; i < set().size(); ++i) site_->inflict(Outage::kPowerCut, i);
@@ -78,6 +87,7 @@ TEST_F(ReplicaRecoveryFault, Site_LosesPower_SyncedDataIsKeptAndALossIsReported)
   // One disk keeps more than the others.
   ASSERT_EQ(write_file(mount_ / "on-one-disk", 5'000), 0);
   ASSERT_EQ(fails(::syncfs(unique_fd(::open(set().path(2).c_str(), O_RDONLY | O_CLOEXEC)).get())), 0);
+  const size_t full_heals = heals_ended(true), partial_heals = heals_ended(false);
   cut_all_power();
   site_->restore();
 
@@ -85,8 +95,8 @@ TEST_F(ReplicaRecoveryFault, Site_LosesPower_SyncedDataIsKeptAndALossIsReported)
   const std::filesystem::path fresh = site_->volume().mount();
   EXPECT_EQ(read_text(fresh / "synced"), "kept");
   EXPECT_TRUE(error == EIO || (error == 0 && read_text(fresh / "unsynced") == "recent")) << error;
-  const nlohmann::json peer = set().peer_status(set().secondary());
-  EXPECT_EQ(peer.at("heal").at("full"), false) << peer;
+  EXPECT_GT(heals_ended(false), partial_heals);
+  EXPECT_EQ(heals_ended(true), full_heals);
 }
 
 // ext4 journals the times of an overwrite long before it writes the data.
