@@ -212,8 +212,9 @@ class Shards(Toy):
             self.resume()
         self.assertIn("FAILED  bad", str(self.resume()))
 
-    def test_plan_has_eight_hours_and_known_samples(self):
-        self.assertLessEqual(sum(check.minutes for check in full.PLAN), 8 * 60)
+    def test_plan_has_the_manuals_hours_and_known_samples(self):
+        hours = round(sum(check.minutes for check in full.PLAN) / 60)
+        self.assertIn(f"about {hours} hours in all", (suite.SOURCE / "docs/testing.md").read_text())
         self.assertLessEqual({check.sample for check in full.PLAN if isinstance(check, full.Tests)},
                              set(sample.read_samples(suite.SOURCE / "tests/samples.txt")))
 

@@ -55,7 +55,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--summary", type=Path, metavar="FILE", help="also append the summary to this file")
     add("--full", action="store_true", help="every check of this commit, in shards of about 30 minutes; resumes where "
         "it stopped")
-    add("--plan", action="store_true", help="with --full: list the checks and their time budgets, and run nothing")
+    add("--plan", action="store_true", help="with --full: list the checks and how long they take, and run nothing")
     add("--shards", type=natural, metavar="N", help="with --full: stop after so many shards")
     add("--only", action="append", metavar="PATTERN", help="with --full: run the checks with this title, in which * "
         "stands for anything, and list the others; may be repeated")
