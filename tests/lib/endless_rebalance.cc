@@ -20,13 +20,19 @@ namespace voldfs::test {
 namespace {
 
 constexpr std::chrono::milliseconds kMoverPoll{40};
-// A task never completes while a file is open by passthrough, so it is cut. The next gets longer if nothing has moved.
-constexpr std::chrono::seconds kTaskTimeMin{2}, kTaskTimeMax{8};
+// A task never completes while a file is open by passthrough, so it is cut: early if it has moved something. A batch
+// that ends after the cut is in no report, and is not counted.
+constexpr std::chrono::seconds kTaskTimeMin{2}, kTaskTimeMax{15};
 constexpr std::chrono::seconds kLastTaskTimeMax{90};  // it may wait for the session of a killed mount
 
 bool have_movers_ended(const std::vector<dht::Progress>& reports) {
   return std::ranges::none_of(reports,
                               [](const auto& each) { return each.state == dht::Progress::State::kInProgress; });
+}
+
+std::chrono::seconds time_of_task(const std::vector<dht::Progress>& reports) {
+  const bool has_moved = std::ranges::any_of(reports, [](const auto& each) { return each.files != 0; });
+  return (has_moved ? kTaskTimeMin : kTaskTimeMax) * time_scale();
 }
 
 }  // namespace
@@ -62,19 +68,17 @@ void EndlessRebalance::run(const std::stop_token& stop) {
   sigset_t all;
   ::sigfillset(&all);
   ::pthread_sigmask(SIG_BLOCK, &all, nullptr);  // the test's signals are for its own threads
-  for (auto task_time = kTaskTimeMin;; begin_task()) {
-    const uint64_t moves_before = moves_;
-    const auto until = std::chrono::steady_clock::now() + task_time * time_scale();
+  for (;; begin_task()) {
+    const auto begin = std::chrono::steady_clock::now();
     std::vector<dht::Progress> reports;
     do {
       reports = poll();
       // Later tasks take longer, so that the map has room for the layouts of the longest test.
       std::this_thread::sleep_for(kMoverPoll + std::chrono::milliseconds(map_.layouts.size()));
-    } while (!stop.stop_requested() && !have_movers_ended(reports) && std::chrono::steady_clock::now() < until);
+    } while (!stop.stop_requested() && !have_movers_ended(reports) &&
+             std::chrono::steady_clock::now() < begin + time_of_task(reports));
     for (const dht::Progress& report : reports) moves_ += report.files, flips_ += report.directories;
     if (stop.stop_requested()) return;
-    if (moves_ != moves_before) task_time = kTaskTimeMin;
-    else if (!have_movers_ended(reports)) task_time = std::min(2 * task_time, kTaskTimeMax);
   }
 }
 
