@@ -79,6 +79,15 @@ class MgmtChanges : public MgmtNodes {
   static bool leads(const Node& node) {
     return get(node, "/metrics?scope=node").find("\nvoldfs_mgmt_leading 1") != std::string::npos;
   }
+  // A command that was cut off may have left an entry in one log. That is committed a moment after the majority is back.
+  static bool has_applied_its_log(const Node& node) {
+    const std::string metrics = get(node, "/metrics?scope=node");
+    const auto value_of = [&](const std::string& name) {
+      const size_t at = metrics.find("\nvoldfs_mgmt_" + name + " ");
+      return at == std::string::npos ? -1 : std::stod(metrics.substr(metrics.find(' ', at)));
+    };
+    return value_of("log_applied_index") >= 0 && value_of("log_applied_index") == value_of("log_last_index");
+  }
   // The state as a node's daemon tells it, null while it has no majority; and what of it a command can have changed.
   static Json state_of(const Node& node) {
     const Json answer = Json::parse(get(node, "/v1/state"), nullptr, false);
@@ -128,7 +137,7 @@ class MgmtChanges : public MgmtNodes {
       Node& node = node_at(peer.at("address"));
       members.insert(&node);
       if (ended(node)) continue;
-      if (state_of(node) != first || !has_noted_peers(node, first)) return Json();
+      if (!has_applied_its_log(node) || state_of(node) != first || !has_noted_peers(node, first)) return Json();
       for (const auto& [name, volume] : first.at("volumes").items()) {
         if (volume.at("started") == true && volume.at("ready").size() != volume.at("owners").size()) return Json();
         // Not !=, which is false as well of what is not there yet.
