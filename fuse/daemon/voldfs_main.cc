@@ -238,12 +238,12 @@ class Terminator {
   std::thread thread_;
 };
 
-// What would make the mount faster; empty: nothing that is a setting.
+// What may make the mount faster; empty: nothing that is a setting.
 std::string advice(const Mount& mount) {
   std::string setting;  // none before kernel 6.14
   std::ifstream("/sys/module/fuse/parameters/enable_uring") >> setting;
   if (mount.over_io_uring || mount.behaviour.over_io_uring == OverIoUring::kOff || setting != "N") return {};
-  return "mounted. It would be faster with FUSE over io_uring, which is off on this machine: echo Y > "
+  return "mounted. It may be faster with FUSE over io_uring, which is off on this machine: echo Y > "
          "/sys/module/fuse/parameters/enable_uring, and mount again (IO_URING in mount.voldfs(8))";
 }
 
