@@ -41,7 +41,6 @@ class DirectoryWalk {
     const bool is_flipped = copy.dir.epoch >= run_.layout.epoch();
     if (work_ == DirectoryWork::kHandover && !is_flipped) ++pass_.unflipped;
     if (work_ == DirectoryWork::kFlip ? is_flipped : !needs_handover(run_, copy.dir)) return {};
-    ++pass_.found;
     if (work_ == DirectoryWork::kHandover && !is_flipped)
       return ++pass_.left, Result<void>();  // noted by the other pass
     if (copy.dir.epoch == 0)
@@ -80,7 +79,7 @@ class DirectoryWalk {
     if (!results && results.error().code != EBUSY) return fail(results.error());
     for (size_t i = 0; i < dirs.size(); ++i) {
       const Result<void> result = results ? (*results)[i] : fail(EBUSY);
-      if (result) run_.progress.directories += work_ == DirectoryWork::kFlip ? 1 : 0;
+      if (result) ++pass_.done, run_.progress.directories += work_ == DirectoryWork::kFlip ? 1 : 0;
       else if (result.error().code == ETXTBSY && listed != nullptr && dirs.size() > 1) listed->push_back(dirs[i]);
       else postpone(dirs[i]->id(), reason_of(result.error()));
     }

@@ -8,8 +8,8 @@ namespace voldfs::dht {
 // those that need it. What has to wait is noted in `waiting`.
 enum class DirectoryWork : uint8_t { kFlip, kHandover };
 struct DirectoryPass {
-  uint64_t found = 0;      // that needed the work
-  uint64_t left = 0;       // that still do
+  uint64_t done = 0;       // flipped or handed over
+  uint64_t left = 0;       // that still need the work, or cannot be read
   uint64_t unflipped = 0;  // that a pass for handovers has met
 };
 Result<DirectoryPass> pass_over_directories(TaskRun& run, DirectoryWork work, Progress::Waiting& waiting);

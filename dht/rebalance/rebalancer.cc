@@ -98,7 +98,7 @@ Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
                              ? DirectoryPass()
                              : pass_over_directories(run, DirectoryWork::kHandover, waiting);
   if (!handovers) return fail(handovers.error());
-  has_progressed_ |= handovers->found != handovers->left;
+  has_progressed_ |= handovers->done != 0;
   if (handovers->unflipped != 0) run.progress.layouts_done = false;  // adoption has brought them
   if (!*is_closed) waiting.add({}, "Other bricks still have directories to change, or do not answer.");
   if (!run.progress.layouts_done || !*are_files_done || handovers->left != 0 || !*is_closed) return false;

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <linux/fs.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -12,6 +13,8 @@
 #include <vector>
 #include <atomic>
 
+#include "brick/base/unique_fd.h"
+#include "brick/store/disk/xattr.h"
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
 #include "dht/repair/housework.h"
@@ -148,6 +151,31 @@ TEST_F(Rebalance, BrickIsDown_TheReportSaysSo_AndTheTaskGoesOnWhenItIsBack) {
   EXPECT_NE(movers.each.at(1).pass(), dht::Rebalancer::Next::kNothing);
   EXPECT_THAT(report_of(cluster, 1)["waiting"].dump(), testing::HasSubstr("b3 does not answer."));
   cluster.restart(3);
+  ASSERT_EQ(movers.finish(), "");
+  expect_as(before);
+  expect_sound_bricks();
+}
+
+TEST_F(Rebalance, UnreadableDirectory_TheReportSaysSo_AndTheMoverRestsUntilItIsRepaired) {
+  const std::string name = cluster.name_at(1, mount->root);
+  make_file(mount->directory(mount->root, name), "file", "data");
+  const Snapshot before = snapshot_of(volume());
+  const unique_fd home(::open((cluster.brick_path(1) / name).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  cluster.add_brick();
+  start_task(cluster, dht::TaskKind::kFixLayout);
+  ASSERT_EQ(SteppedMovers(cluster).finish(), "");
+
+  cluster.stop(1);
+  const auto record = store::read_xattr(home.get(), store::kXattrDir).value();
+  ASSERT_EQ(::fsetxattr(home.get(), store::kXattrDir, "x", 1, 0), 0);
+  cluster.restart(1);
+  start_task(cluster, dht::TaskKind::kRebalance);
+  SteppedMovers movers(cluster);
+  EXPECT_FALSE(movers.pass());
+  EXPECT_EQ(movers.each.at(1).pass(), dht::Rebalancer::Next::kLater);
+  EXPECT_THAT(report_of(cluster, 1)["waiting"].dump(), testing::HasSubstr("The brick cannot read it."));
+
+  ASSERT_TRUE(store::set_xattr(home.get(), store::kXattrDir, record));
   ASSERT_EQ(movers.finish(), "");
   expect_as(before);
   expect_sound_bricks();
