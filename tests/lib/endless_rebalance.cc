@@ -20,19 +20,24 @@ namespace voldfs::test {
 namespace {
 
 constexpr std::chrono::milliseconds kMoverPoll{40};
-// A task never completes while a file is open by passthrough, so it is cut: early if it has moved something. A batch
-// that ends after the cut is in no report, and is not counted.
+// A task never completes while a file is open by passthrough or a disk is damaged, so it is cut: early if it has moved
+// something or met the damage. A batch that ends after the cut is in no report, and is not counted.
 constexpr std::chrono::seconds kTaskTimeMin{2}, kTaskTimeMax{15};
 constexpr std::chrono::seconds kLastTaskTimeMax{90};  // it may wait for the session of a killed mount
 
-bool have_movers_ended(const std::vector<dht::Progress>& reports) {
-  return std::ranges::none_of(reports,
-                              [](const auto& each) { return each.state == dht::Progress::State::kInProgress; });
+bool have_movers_ended(const std::vector<status::MoverReport>& reports) {
+  return std::ranges::none_of(reports, [](const auto& each) { return each.state == status::TaskState::kInProgress; });
 }
 
-std::chrono::seconds time_of_task(const std::vector<dht::Progress>& reports) {
+bool has_met_damage(const status::MoverReport& report) {
+  return std::ranges::any_of(report.waiting, [](const status::Waiting& each) {
+    return each.reason.ends_with("cannot read it.") || each.reason.find("has reported an error") != std::string::npos;
+  });
+}
+
+std::chrono::seconds time_of_task(const std::vector<status::MoverReport>& reports) {
   const bool has_moved = std::ranges::any_of(reports, [](const auto& each) { return each.files != 0; });
-  return (has_moved ? kTaskTimeMin : kTaskTimeMax) * time_scale();
+  return (has_moved || std::ranges::any_of(reports, has_met_damage) ? kTaskTimeMin : kTaskTimeMax) * time_scale();
 }
 
 }  // namespace
@@ -52,14 +57,14 @@ EndlessRebalance::~EndlessRebalance() {
   thread_.join();
   map_.task = dht::Task{.id = Id::random(), .kind = dht::TaskKind::kFixLayout};
   ++map_.version;
-  std::vector<dht::Progress> reports;
+  std::vector<status::MoverReport> reports;
   const auto has_ended = [&] {
     std::this_thread::sleep_for(kMoverPoll);
     reports = poll();
     return reports.size() < map_.bricks.size() || have_movers_ended(reports);  // a task waits for a dead brick
   };
   if (!eventually(has_ended, kLastTaskTimeMax))
-    for (const dht::Progress& report : reports) ADD_FAILURE() << "the last task does not end: " << report.to_json();
+    ADD_FAILURE() << "the last task does not end: " << nlohmann::json(reports);
   std::ofstream(map_file_) << map_.to_json();
   std::cout << "rebalanced: tasks=" << map_.layouts.size() - 1 << " flips=" << flips_ << " moves=" << moves_ << '\n';
 }
@@ -70,14 +75,14 @@ void EndlessRebalance::run(const std::stop_token& stop) {
   ::pthread_sigmask(SIG_BLOCK, &all, nullptr);  // the test's signals are for its own threads
   for (;; begin_task()) {
     const auto begin = std::chrono::steady_clock::now();
-    std::vector<dht::Progress> reports;
+    std::vector<status::MoverReport> reports;
     do {
       reports = poll();
       // Later tasks take longer, so that the map has room for the layouts of the longest test.
       std::this_thread::sleep_for(kMoverPoll + std::chrono::milliseconds(map_.layouts.size()));
     } while (!stop.stop_requested() && !have_movers_ended(reports) &&
              std::chrono::steady_clock::now() < begin + time_of_task(reports));
-    for (const dht::Progress& report : reports) moves_ += report.files, flips_ += report.directories;
+    for (const status::MoverReport& report : reports) moves_ += report.files, flips_ += report.directories;
     if (stop.stop_requested()) return;
   }
 }
@@ -91,19 +96,19 @@ void EndlessRebalance::begin_task() {
   ++map_.version;
 }
 
-std::vector<dht::Progress> EndlessRebalance::poll() {
-  std::vector<dht::Progress> reports;
+std::vector<status::MoverReport> EndlessRebalance::poll() {
+  std::vector<status::MoverReport> reports;
   for (const dht::BrickEntry& brick : map_.bricks) {
     const client::BrickAddress address = dht::address_of(brick);
     if (uint64_t& told = told_versions_.at(brick.ordinal - 1U); told != map_.version) {
       const std::string text = map_.to_json();
       if (client::ask(address, client_, wire::Op::kMapPut, std::as_bytes(std::span(text)))) told = map_.version;
     }
-    const auto status = client::ask(address, client_, wire::Op::kStatus);
-    if (!status) continue;
-    const auto* text = reinterpret_cast<const char*>(status->data());
-    const auto report = dht::Progress::parse(nlohmann::json::parse(text, text + status->size())["mover"].dump());
-    reports.push_back(report.task == map_.task->id ? report : dht::Progress());
+    const auto answer = client::ask(address, client_, wire::Op::kStatus);
+    if (!answer) continue;
+    const auto* text = reinterpret_cast<const char*>(answer->data());
+    const auto report = nlohmann::json::parse(text, text + answer->size())["mover"].get<status::MoverReport>();
+    reports.push_back(report.task == map_.task->id ? report : status::MoverReport());
   }
   return reports;
 }

@@ -7,9 +7,9 @@
 #include <thread>
 #include <vector>
 
+#include "brick/base/status/status.h"
 #include "brick/client/brick_client.h"
 #include "dht/map/volume_map.h"
-#include "dht/rebalance/progress.h"
 
 namespace voldfs::test {
 
@@ -31,7 +31,7 @@ class EndlessRebalance {
   void run(const std::stop_token& stop);
   void begin_task();
   // Gives the map to each brick that lacks it. Returns the reports of the bricks that answer.
-  std::vector<dht::Progress> poll();
+  std::vector<status::MoverReport> poll();
 
   const std::filesystem::path map_file_;
   client::ClientOptions client_;
