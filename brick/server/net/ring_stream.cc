@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/base/ring_wait.h"
@@ -48,31 +49,48 @@ void RingStream::begin_receive(std::span<std::byte> into) {
 
 void RingStream::begin_send(wire::Gather message, unique_fd descriptor) {
   sending_ = message;
-  io_uring_sqe* sqe = entry(send_);
-  ::io_uring_prep_sendmsg(sqe, socket_, message_.prepare(sending_, descriptor.get()), MSG_NOSIGNAL | MSG_WAITALL);
-  ::io_uring_sqe_set_data(sqe, &send_);
-  if (descriptor) close_behind(*sqe, std::move(descriptor));
+  descriptor_ = std::move(descriptor);
+  prepare_send();
 }
 
-// The ring closes it, whatever becomes of the send: a system call of its own between send and receive would let the
-// peer, which the send wakes, run on this CPU before this thread sleeps, and the scheduler then takes the peer's caller
-// elsewhere.
-void RingStream::close_behind(io_uring_sqe& send, unique_fd descriptor) {
-  send.flags |= IOSQE_IO_HARDLINK;
-  io_uring_sqe* const sqe = ::io_uring_get_sqe(&ring_);
-  if (sqe == nullptr) std::abort();  // as in entry()
-  tsan::will_close(descriptor.get());
-  ::io_uring_prep_close(sqe, descriptor.release());
-  ::io_uring_sqe_set_data(sqe, nullptr);
-  sqe->flags |= IOSQE_CQE_SKIP_SUCCESS;
+// A send may complete short in spite of MSG_WAITALL. The peer then waits for the rest and sends nothing, so a wait for
+// the completions of the send and the receive would not end. Therefore a second request is linked to each send. It is
+// silent after a whole send. After any other, the kernel cancels it, and that is the second completion.
+//
+// The linked request closes the descriptor, if there is one. A system call of its own between send and receive would
+// let the peer, which the send wakes, run on this CPU before this thread sleeps, and the scheduler then takes the
+// peer's caller elsewhere.
+void RingStream::prepare_send() {
+  io_uring_sqe* const send = entry(send_);
+  ::io_uring_prep_sendmsg(send, socket_, message_.prepare(sending_, descriptor_.get()), MSG_NOSIGNAL | MSG_WAITALL);
+  ::io_uring_sqe_set_data(send, &send_);
+  send->flags |= IOSQE_IO_LINK;
+
+  io_uring_sqe* const linked = ::io_uring_get_sqe(&ring_);
+  if (linked == nullptr) std::abort();  // as in entry()
+  if (descriptor_) {
+    tsan::will_close(descriptor_.get());
+    ::io_uring_prep_close(linked, descriptor_.get());
+  } else {
+    ::io_uring_prep_nop(linked);
+  }
+  ::io_uring_sqe_set_data(linked, nullptr);
+  linked->flags |= IOSQE_CQE_SKIP_SUCCESS;
 }
 
-// After a completion of the send: takes off what went out, and begins again if something is left.
+// Takes off what the completed send has carried. The descriptor has left with the first byte.
+void RingStream::note_sent() {
+  if (send_.result <= 0) return;
+  sending_.advance(static_cast<size_t>(send_.result));
+  if (sending_.bytes == 0) static_cast<void>(descriptor_.release());  // the linked request closes it
+  else descriptor_.reset();
+}
+
+// Begins again if a send has completed and something is left.
 Result<void> RingStream::continue_send() {
   if (send_.pending || sending_.bytes == 0) return {};
   if (send_.result < 0 && send_.result != -EINTR && send_.result != -EAGAIN) return fail(-send_.result);
-  sending_.advance(static_cast<size_t>(std::max(send_.result, 0)));
-  if (sending_.bytes != 0) begin_send(sending_, {});
+  prepare_send();
   return {};
 }
 
@@ -123,6 +141,7 @@ void RingStream::reap() {
     if (completion == nullptr) continue;
     completion->pending = false;
     completion->result = cqe->res;
+    if (completion == &send_) note_sent();
   }
   ::io_uring_cq_advance(&ring_, seen);
 }

@@ -30,15 +30,17 @@ class RingStream final : public Stream {
 
   Result<void> submit_and_wait(unsigned count, int64_t deadline_us);
   void reap();
+  void prepare_send();
+  void note_sent();
   Result<void> continue_send();
   io_uring_sqe* entry(Completion& completion);
-  void close_behind(io_uring_sqe& send, unique_fd descriptor);
 
   const int socket_;
   io_uring ring_{};
   bool open_ = false;
   Completion send_, receive_;
-  wire::Gather sending_;
+  wire::Gather sending_{};
+  unique_fd descriptor_;  // goes with the first byte of sending_
   SocketMessage message_;
 };
 

@@ -3,8 +3,11 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <random>
 #include <thread>
 
+#include "tests/lib/narrow_sockets.h"
+#include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/net/link_pair.h"
 #include "tests/unit/brick/server/server_requests.h"
 
@@ -43,6 +46,30 @@ TEST_F(SocketLinkTest, MessagesOfAllSizes_InManyParts_ArriveWholeAndInOrder) {
   for (const size_t size : sizes)
     EXPECT_TRUE(std::ranges::equal(std::span(data).first(size), links.second->receive(30'000).value().payload)) << size;
   EXPECT_EQ(fail(EMSGSIZE), link_->send(3, {data, std::span(data).first(1)}));
+}
+
+TEST_F(SocketLinkTest, RandomMessages_OverNarrowSocketsWithAndWithoutTls_AreEchoedWhole) {
+  const uint64_t seed = test::begin_with_seed();
+  std::mt19937_64 random(seed);
+  const auto data = server::pattern(kMessageMax);
+  for (const bool is_encrypted : {false, true}) {
+    test::NarrowSockets sockets = test::connect_narrow_sockets(seed, is_encrypted);
+    const auto far = SocketLink::make(std::move(sockets.brick), Id{}, std::move(sockets.brick_tls)).value();
+    const std::jthread echo([&] {
+      auto message = far->receive(60'000);
+      while (message && far->send(message->type, {message->payload})) message = far->receive(60'000);
+    });
+    const auto near = SocketLink::make(std::move(sockets.client), Id{}, std::move(sockets.client_tls)).value();
+    for (uint16_t type = 0; type < 30; ++type) {
+      const auto sent = std::span(data).subspan(random() % 1000, random() % (size_t{1} << random() % 21));
+      ASSERT_TRUE(near->send(type, {sent.first(sent.size() / 3), sent.subspan(sent.size() / 3)}));
+      auto message = near->receive(0);  // most waits end inside of the message, or of a TLS record
+      while (message == fail(EAGAIN)) message = near->receive(static_cast<int64_t>(random() % 2));
+      ASSERT_TRUE(message);
+      EXPECT_EQ(message->type, type);
+      EXPECT_TRUE(std::ranges::equal(message->payload, sent));
+    }
+  }
 }
 
 TEST_F(SocketLinkTest, PartOfAMessage_IsKeptOverATimeout) {
