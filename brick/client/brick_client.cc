@@ -23,6 +23,7 @@ BrickClient::Impl::Impl(BrickAddress address_in, std::shared_ptr<const ClientOpt
                      // Those that were given up while the brick was there. What fails is tried again.
                      if (const auto standing = control.standing()) static_cast<void>(fence_slots(*standing));
                    },
+               .has_stuck_request = [this] { return pool.has_slot_taken_before(boottime_ms() - kStuckMs); },
                .on_down = [this] { pool.shut_down_all(); },
                .settle = [this](const Standing& standing) { return fence_slots(standing); }}) {}
 

@@ -45,6 +45,7 @@ class Connection {
   bool has_feature(uint64_t feature) const { return (features_ & feature) != 0; }  // wire::kFeature*
   // Of a further message, besides what the socket holds.
   bool has_input() const { return received_ != 0 || (tls_ && tls_->has_input()); }
+  bool is_local() const { return local_; }  // over the unix socket
   bool is_encrypted() const { return tls_ != nullptr; }
   bool has_previous_secret() const { return has_previous_secret_; }  // which will expire
 

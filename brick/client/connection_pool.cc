@@ -30,7 +30,7 @@ Slot* ConnectionPool::take(uint32_t limit) {
     slot = *found;
     idle_.erase(std::next(found).base());
   }
-  if (slot) slot->cpu = cpu;
+  if (slot) slot->cpu = cpu, slot->taken_ms = boottime_ms();
   return slot;
 }
 
@@ -58,6 +58,7 @@ void ConnectionPool::release(Slot* slot) {
   if (slot == reserved()) return;
   {
     std::lock_guard lock(mutex_);
+    slot->taken_ms = 0;
     if (slot->connection && std::exchange(gives_up_, false)) slot->connection.reset();
     (slot->unsure ? unsure_ : idle_).push_back(slot);
   }
@@ -67,6 +68,7 @@ void ConnectionPool::release(Slot* slot) {
 void ConnectionPool::put_aside(Slot* slot) {
   std::lock_guard lock(mutex_);
   slot->cpu = -1;
+  slot->taken_ms = 0;
   idle_.insert(idle_.begin(), slot);
 }
 
@@ -81,6 +83,11 @@ void ConnectionPool::give_one_up() {
 std::vector<Slot*> ConnectionPool::take_unsure() {
   std::lock_guard lock(mutex_);
   return std::exchange(unsure_, {});
+}
+
+bool ConnectionPool::has_slot_taken_before(int64_t time_ms) {
+  std::lock_guard lock(mutex_);
+  return std::ranges::any_of(slots_, [time_ms](const Slot& slot) { return slot.taken_ms != 0 && slot.taken_ms < time_ms; });
 }
 
 void ConnectionPool::set(Slot* slot, std::unique_ptr<Connection> connection, uint64_t epoch) {

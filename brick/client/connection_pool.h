@@ -17,6 +17,7 @@ struct Slot {
   uint64_t sequence = 0;  // of its last request; goes on over connections and sessions
   uint64_t epoch = 0;     // of the session when the connection was made
   int64_t last_used_ms = 0;
+  int64_t taken_ms = 0;                    // 0: no call has it; guarded by the pool's mutex
   int cpu = -1;                            // that its last request was sent from: the brick may have moved there too
   bool unsure = false;                     // its last request was given up, and may still be carried out
   std::unique_ptr<Connection> connection;  // changed through ConnectionPool::set() alone
@@ -47,6 +48,8 @@ class ConnectionPool {
   std::vector<Slot*> take_unsure();
   // The slot that is kept for reclaiming. For one thread.
   Slot* reserved() { return &slots_[0]; }
+
+  bool has_slot_taken_before(int64_t time_ms);  // by a call that has not ended
 
   void set(Slot* slot, std::unique_ptr<Connection> connection, uint64_t epoch);
   void close_idle(int64_t not_used_since_ms);  // by the one that reclaims

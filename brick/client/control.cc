@@ -14,6 +14,7 @@
 #include "brick/client/background_thread.h"
 #include "brick/client/secret_source.h"
 #include "brick/wire/access.h"
+#include "brick/wire/echo.h"
 
 namespace voldfs::client {
 
@@ -285,6 +286,8 @@ Result<void> Control::heartbeat() {
   wire::Request request(wire::Op::kHeartbeat);
   request.header().session = connection_->welcome().session;
   request.header().sequence = ++sequence_;
+  if (connection_->has_feature(wire::kFeatureEcho) && locator_.loses_frames())
+    request.header().flags |= wire::kRequestFlagLosesFrames;
   const int64_t now = boottime_ms();
   if (heartbeat_sent_ms_ == 0) heartbeat_sent_ms_ = now, heartbeat_ = sequence_;
   const wire::WelcomeBody& welcome = connection_->welcome();
@@ -308,6 +311,8 @@ void Control::serve() {
     if (now >= lease_end_ms_) drop_cached();
     if (now >= next_tick_ms) {
       if (has_newer_secret()) return lose_connection();
+      if (callbacks_.has_stuck_request() || (heartbeat_sent_ms_ != 0 && now - heartbeat_sent_ms_ >= kStuckMs))
+        suspect_path();
       callbacks_.idle();
       next_tick_ms = boottime_ms() + kTickMs;  // behind it: what has come meanwhile is read first
     }
@@ -336,6 +341,10 @@ void Control::serve() {
   say_bye();
 }
 
+void Control::suspect_path() {
+  if (!connection_->is_local() && connection_->has_feature(wire::kFeatureEcho)) locator_.suspect_path();
+}
+
 // During a rotation: whether there is a secret that this connection was not tried with.
 bool Control::has_newer_secret() {
   SecretSource* const source = options_.secret_source.get();
@@ -358,6 +367,7 @@ void Control::heartbeat_answered(const wire::Reply& answer) {
   if (heartbeat_sent_ms_ == 0 || answer.header.sequence < heartbeat_) return;
   const auto body = answer.body<wire::HeartbeatBody>();
   if (body && body->grants_ms != 0) renew_lease(heartbeat_sent_ms_, body->grants_ms);
+  if (answer.header.flags & wire::kReplyFlagTestPath) suspect_path();
   heartbeat_sent_ms_ = 0;
   locator_.trust_until(next_heartbeat_ms_ + kSilenceMs);
 }

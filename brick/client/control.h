@@ -28,6 +28,7 @@ class Control {
  public:
   struct Callbacks {
     std::function<void()> idle;     // a few times a second
+    std::function<bool()> has_stuck_request;  // one has had no answer for kStuckMs
     std::function<void()> on_down;  // the brick has been silent for the time of a lease, or nothing can be reclaimed
     // Called before other requests may go on: makes sure that those which were given up cannot run any more. On failure
     // the connection is made once more.
@@ -73,6 +74,7 @@ class Control {
   void serve();
   Result<void> heartbeat();
   bool has_newer_secret();
+  void suspect_path();
   bool take_message();
   void deliver(const wire::Reply& message);
   void send_acks();

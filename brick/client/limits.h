@@ -32,12 +32,18 @@ inline constexpr int64_t kRouteHeadStartMs = 250;  // of the preferred address o
 inline constexpr int kRouteLookMs = 10;            // between two looks for further addresses, or a cancellation
 inline constexpr int64_t kRouteLookupMs = 5'000;   // at least, between two lookups of a server's names
 
+// Paths that are broken, wholly or for large frames.
+inline constexpr int64_t kStuckMs = 1'000;     // without an answer to a request, before its path is tested
+inline constexpr int kEchoWaitMs = 1'000;      // for an echo, before and after a second handshake has overtaken it
+inline constexpr int64_t kEchoHandshakes = 4;  // the second wait is longer by this many times that handshake
+inline constexpr int64_t kPathRestMs = 5'000;  // after a test has passed, before the next one
+inline constexpr int64_t kRevisitMs = 2'000;   // between two tests of a path that is broken
+
 // Replica sets.
 inline constexpr int64_t kSilenceMs = 1'000;   // of a primary, before the other replicas are asked for the view
 inline constexpr int64_t kSetDownMs = 10'000;  // without a primary, before a set counts as down
 // A search that lasts so long has met a broken path, if others name the primary. That one yields no sooner than 4 s.
 inline constexpr int64_t kBrokenPathMs = 3'500;
-inline constexpr int64_t kRevisitMs = 2'000;  // between two attempts to reach that replica again
 // Between two questions to a replica: this fraction of the time that the search has taken, within the bounds.
 inline constexpr int64_t kViewPollDivisor = 30, kViewPollFirstMs = 20, kViewPollLastMs = 1'000;
 inline constexpr int64_t kPrimaryWaitMs = 250;  // of one attempt to connect, for the search

@@ -16,7 +16,8 @@ namespace voldfs::client {
 Locator::Locator(BrickAddress address, const ClientOptions& options)
     : options_(options),
       address_(std::move(address)),
-      endpoint_(address_.replicas.empty() ? address_ : address_.of_replica(0)) {}
+      endpoint_(address_.replicas.empty() ? address_ : address_.of_replica(0)),
+      paths_(address_, options) {}
 
 BrickAddress Locator::address() const {
   const std::lock_guard lock(mutex_);
@@ -30,11 +31,13 @@ void Locator::move_to(BrickAddress address) {
   const std::lock_guard lock(mutex_);
   if (address.replicas != address_.replicas) ++search_;
   address_ = std::move(address);
+  paths_.move_to(address_);
   std::erase_if(heard_, [this](const auto& each) {
     return std::ranges::count(address_.replicas, each.first, &ReplicaAddress::id) == 0;
   });
   if (address_.replicas.empty()) {
     endpoint_ = address_;
+    endpoint_replica_ = {};
     is_deposed_ = false;
   } else {
     start_watch();
@@ -86,9 +89,23 @@ Error Locator::why_not_found() const {
 
 void Locator::trust_until(int64_t until_ms) {
   const std::lock_guard lock(mutex_);
+  if (paths_.loses_frames(endpoint_replica_)) {
+    if (std::exchange(trusted_until_ms_, 0) != 0) changed_.notify_all();
+    return;
+  }
   ++search_;
   is_confirmed_ = false;
   if (std::exchange(trusted_until_ms_, until_ms) <= boottime_ms()) changed_.notify_all();
+}
+
+void Locator::suspect_path() {
+  const std::lock_guard lock(mutex_);
+  paths_.suspect(endpoint_replica_);
+}
+
+bool Locator::loses_frames() const {
+  const std::lock_guard lock(mutex_);
+  return paths_.loses_frames(endpoint_replica_);
 }
 
 void Locator::start_watch() {
@@ -116,31 +133,13 @@ void Locator::watch(const std::stop_token& stop) {
 
 void Locator::search(const BrickAddress& set, uint64_t number, const std::stop_token& stop) {
   const auto is_over = [&] { return search_ != number; };
-  const ViewPoller poller(set, options_, [&](size_t index, const Result<ViewPoller::Answer>& answer) {
+  const ViewPoller poller(set, options_, paths_, [&](size_t index, const Result<ViewPoller::Answer>& answer) {
     const std::lock_guard lock(mutex_);
     if (!is_over()) note(index, answer);
   });
   std::unique_lock lock(mutex_);
   if (poller.has_all_threads()) changed_.wait(lock, stop, is_over);
   else changed_.wait_for(lock, stop, std::chrono::milliseconds(kViewPollLastMs), is_over);
-}
-
-// A primary that has yielded for this client's sake waits for a question, which shows it that the path is mended.
-void Locator::revisit(const std::stop_token& stop) {
-  ::pthread_setname_np(::pthread_self(), "replica_revisit");
-  std::unique_lock lock(mutex_);
-  while (changed_.wait(lock, stop, [this] { return !missed_.empty(); }) && !stop.stop_requested()) {
-    changed_.wait_for(lock, stop, std::chrono::milliseconds(kRevisitMs), [] { return false; });
-    const BrickAddress set = address_;
-    const std::set<Id> missed = std::exchange(missed_, {});
-    for (size_t index = 0; index < set.replicas.size(); ++index) {
-      if (!missed.contains(set.replicas[index].id)) continue;
-      lock.unlock();
-      const auto answer = ask_endpoint(set.of_replica(index), options_, wire::Request(wire::Op::kViewGet), stop);
-      lock.lock();
-      if (!answer) missed_.insert(set.replicas[index].id);
-    }
-  }
 }
 
 // Once in a search. The others would have elected another primary by now if they did not reach it either.
@@ -158,10 +157,7 @@ void Locator::note_broken_path() {
         "primary_unreachable ordinal={} at={} error={} reason=\"other replicas answer, and name it as their primary\"",
         address_.ordinal, endpoint_text(primary.host, primary.port), heard_[replica].error.code);
     warns_at_ms_ = INT64_MAX;
-    missed_.insert(replica);
-    if (!revisit_.joinable())
-      revisit_ = start_background_thread([this](const std::stop_token& stop) { revisit(stop); });
-    changed_.notify_all();
+    paths_.revisit(replica);
   }
 }
 
@@ -182,6 +178,7 @@ void Locator::note(size_t index, const Result<ViewPoller::Answer>& answer) {
   }
   if (answer->view.serves == 0 || heard.term != term_) return note_broken_path();
   endpoint_ = address_.of_replica(index);
+  endpoint_replica_ = address_.replicas[index].id;
   if (std::exchange(is_deposed_, false)) {
     spdlog::info("primary_found ordinal={} at={} term={}", address_.ordinal,
                  endpoint_text(endpoint_.host, endpoint_.port), term_);

@@ -4,11 +4,11 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <stop_token>
 #include <thread>
 
 #include "brick/client/connection.h"
+#include "brick/client/path_probe.h"
 #include "brick/client/view_poller.h"
 
 namespace voldfs::client {
@@ -17,7 +17,7 @@ namespace voldfs::client {
 //
 // A replica set is served by its primary. Whenever that is not trusted, a thread of this class searches: it has all
 // replicas polled for their views. As soon as one knows of a newer term, every connection is cut, whatever it is
-// blocked in. A plain brick needs no thread. Any thread; the mutex is a leaf.
+// blocked in. A plain brick needs no thread. Any thread; under the mutex only that of the PathProbe is taken.
 class Locator {
  public:
   Locator(BrickAddress address, const ClientOptions& options);
@@ -34,7 +34,11 @@ class Locator {
   // Succeeds at once for a plain brick.
   Result<void> find_primary();
   // The primary has answered. Ends the search; the next begins at this boottime_ms(), unless it answers again.
+  // While its path loses large frames the search goes on instead, which shows the other replicas that they are reached.
   void trust_until(int64_t until_ms);
+  // Has the path to the brick, or to its primary, tested for the loss of large frames.
+  void suspect_path();
+  bool loses_frames() const;  // the verdict on that path
   // The highest that a search has met.
   uint64_t map_version() const;
 
@@ -48,7 +52,6 @@ class Locator {
 
   void watch(const std::stop_token& stop);
   void search(const BrickAddress& set, uint64_t number, const std::stop_token& stop);
-  void revisit(const std::stop_token& stop);
   // REQUIRES, these four: mutex_ is held.
   void start_watch();
   void note(size_t index, const Result<ViewPoller::Answer>& answer);
@@ -60,6 +63,7 @@ class Locator {
   std::condition_variable_any changed_;
   BrickAddress address_;
   BrickAddress endpoint_;      // the plain brick, or the primary that was found last
+  Id endpoint_replica_;        // its id in the map; none for a plain brick
   bool is_deposed_ = false;    // endpoint_ is not of term_
   bool is_confirmed_ = false;  // endpoint_ has said that it serves, and find_primary() has not returned that yet
   uint64_t term_ = 0;          // the newest in heard_
@@ -69,8 +73,7 @@ class Locator {
   int64_t trusted_until_ms_ = INT64_MAX;
   int64_t warns_at_ms_ = 0;  // of a primary that only others reach
   uint64_t search_ = 0;      // a search ends when this changes
-  std::set<Id> missed_;      // the replicas that were such primaries, and have not answered since
-  std::jthread revisit_;     // asks those
+  PathProbe paths_;
   std::jthread watch_;       // last: it uses the others
 };
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "brick/replica/net/peer_paths.h"
 #include "brick/replica/net/primary_searches.h"
 #include "brick/replica/role/role_switch.h"
 
@@ -13,6 +14,8 @@ struct ReplicaParts {
   LocalCopy* copy;    // null at a witness
   RoleSwitch* roles;  // likewise
   const PrimarySearches& searches;
+  const PeerPaths* paths;  // null at a witness
+  DiskMeter& disk_meter;
 
   std::shared_ptr<Primary> primary() const { return roles == nullptr ? nullptr : roles->primary(); }
   bool serves() const { return roles != nullptr && roles->serves(); }

@@ -53,7 +53,9 @@ class Replica::Impl {
   void stop(bool is_killed);
 
   uint16_t port() const { return gateway_->port(); }
-  ReplicaParts parts() { return {*directory_, access_, *voter_, copy_.get(), roles_.get(), searches_}; }
+  ReplicaParts parts() {
+    return {*directory_, access_, *voter_, copy_.get(), roles_.get(), searches_, paths_.get(), disk_meter_};
+  }
 
  private:
   Explained<void> refuse_if_restored();
@@ -78,9 +80,10 @@ class Replica::Impl {
   PrimarySearches searches_;
   MountReach reach_{searches_, patience_};
   unique_fd folder_;
-  std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
+  std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and paths_, context_ and roles_
   std::optional<DiskWatch> disk_;
   std::unique_ptr<Voter> voter_;
+  std::unique_ptr<PeerPaths> paths_;
   std::unique_ptr<RestoreGuard> restore_guard_;
   std::optional<Context> context_;
   std::unique_ptr<RoleSwitch> roles_;
@@ -131,6 +134,10 @@ Explained<void> Replica::Impl::open() {
                              patience_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
+    paths_ = std::make_unique<PeerPaths>(*directory_, access_, options_.server.listen_address, [this] {
+      const std::optional<View> view = voter_->state().view;
+      return view ? view->primary : Id{};
+    });
   }
   return {};
 }
@@ -209,6 +216,7 @@ void Replica::Impl::stop(bool is_killed) {
   if (std::exchange(is_stopped_, true)) return;
   const store::RootScope root;
   metrics_.reset();
+  if (paths_) paths_->stop();
   if (roles_ && !is_killed) take_map_if_stopped();
   if (roles_) roles_->stop(is_killed);
   if (voter_) voter_->stop();

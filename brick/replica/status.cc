@@ -125,6 +125,12 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
   for (const std::string& host : parts.searches.lasting())
     replica.searching_hosts.push_back(host.empty() && own != nullptr ? own->host : host);
   replica.misses_mounts = parts.searches.misses_mounts();
+  for (const ReplicaEntry& entry : goal.replicas) {
+    const auto is_this = [&](const Id& id) { return is_same_replica(id, entry.id); };
+    if (&entry != own && std::ranges::none_of(voter.reachable, is_this)) replica.unreached.push_back(entry.id);
+  }
+  if (parts.paths != nullptr) replica.loses_frames_to = {parts.paths->losing_frames()};
+  replica.reads_slowly = parts.copy != nullptr && parts.disk_meter.load(boottime_ms()).reads_slowly;
   if (view) replica.view = describe_view(*view, goal);
   if (parts.copy != nullptr) {
     replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());

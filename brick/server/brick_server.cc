@@ -280,6 +280,7 @@ void BrickServer::count_refused_connection() { impl_->metrics.connections_refuse
 std::map<Id, std::string> BrickServer::heard_mounts(int64_t within_ms) const {
   std::map<Id, std::string> mounts;
   for (const auto& session : impl_->sessions.all()) {
+    if (session->loses_frames()) continue;
     const auto connection = session->control_connection();
     if (connection && !wire::caches_nothing(session->client()) && boottime_ms() - session->touched_ms() < within_ms)
       mounts.emplace(session->client(), connection->address);

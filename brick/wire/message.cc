@@ -1,5 +1,6 @@
 #include "brick/wire/message.h"
 
+#include "brick/wire/echo.h"
 #include "brick/wire/hints.h"
 
 namespace voldfs::wire {
@@ -7,9 +8,11 @@ namespace voldfs::wire {
 namespace {
 
 constexpr uint16_t kRequestFlags = kRequestFlagResend | kRequestFlagReclaim | kRequestFlagTakesDescriptor |
-                                   kRequestFlagBringsDirectories | kRequestFlagUnfinished | kRequestHints;
+                                   kRequestFlagBringsDirectories | kRequestFlagUnfinished | kRequestHints |
+                                   kRequestFlagLosesFrames;
 constexpr uint16_t kReplyFlags = kReplyFlagReplayed | kReplyFlagDirectories | kReplyFlagDescriptor | kReplyFlagUnclean |
-                                 kReplyFlagNewHere | kReplyFlagRequests | kReplyFlagWriteGrant | kReplyFlagContent;
+                                 kReplyFlagNewHere | kReplyFlagRequests | kReplyFlagWriteGrant | kReplyFlagContent |
+                                 kReplyFlagTestPath;
 constexpr size_t kXattrPrefix = sizeof(uint16_t) + sizeof(uint32_t);
 
 template <class Header>

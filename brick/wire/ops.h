@@ -22,6 +22,7 @@ enum class Op : uint16_t {
   // Any replica of a set answers these, without a session (view.h).
   kViewGet = 10,         // none -> ViewBody
   kReplicaCommand = 11,  // data: JSON -> data: JSON
+  kEcho = 12,            // data -> the same data; any brick answers it, without a session (echo.h)
   // Names. DirRef is the parent.
   kLookup = 16,   // NameBody; name -> EntryBody
   kCreate = 17,   // CreateBody; name -> EntryBody with attr, open number

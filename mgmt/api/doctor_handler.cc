@@ -25,16 +25,20 @@ int64_t wall_clock_ms() {
       .count();
 }
 
-// Finds the peers whose API can be reached from here but whose log cannot, as when a firewall opens only one port.
-Json unreachable_logs(const ClusterState& state, const Id& me) {
-  const auto closed = ask_peers(state, me, [](const Peer& peer) -> Explained<Json> {
-    return Json(!can_connect(peer.address, peer.raft_port, kPeerTimeoutMs) &&
-                can_connect(peer.address, peer.api_port, kPeerTimeoutMs));
+// Says for each peer, by its name, which of its ports cannot be reached from here: "none", "log" or "both".
+auto closed_ports(const ClusterState& state, const Id& me) {
+  return ask_peers(state, me, [](const Peer& peer) -> Explained<Json> {
+    if (can_connect(peer.address, peer.raft_port, kPeerTimeoutMs)) return Json("none");
+    return Json(can_connect(peer.address, peer.api_port, kPeerTimeoutMs) ? "log" : "both");
   });
+}
+
+// Finds the peers whose API can be reached from here but whose log cannot, as when a firewall opens only one port.
+Json unreachable_logs(const ClusterState& state, const std::map<std::string, Json>& closed) {
   Json findings = Json::array();
   for (const auto& [id, peer] : state.peers) {
     const auto found = closed.find(peer.name);
-    if (found == closed.end() || found->second != true || state.retired.contains(peer.voter)) continue;
+    if (found == closed.end() || found->second != "log" || state.retired.contains(peer.voter)) continue;
     const std::string port = std::to_string(peer.raft_port);
     findings.push_back(finding("error", "peers",
                                "Port " + port + " of peer " + peer.name + " (" + peer.address +
@@ -73,6 +77,23 @@ Json unreachable_bricks(const ClusterState& state, const Node& node) {
   Json findings = Json::array();
   for (const auto& [name, brick] : closed) {
     if (!brick.is_null()) findings.push_back(unreachable_brick_finding(name, brick));
+  }
+  return findings;
+}
+
+// Finds the nodes that answer this one, but do not reach each other. It takes their lists out of `nodes`.
+Json cut_links(Json& nodes) {
+  Json findings = Json::array();
+  for (auto& [name, node] : nodes.items()) {
+    for (const Json& other : node.value("unreached", Json::array())) {
+      if (!other.is_string() || !nodes.contains(other.get<std::string>())) continue;
+      Json found = finding("error", "peers",
+                           "Peer " + other.get<std::string>() + " is running, but cannot be reached from " + name + ".",
+                           "Check the network and the firewalls between these two servers.");
+      found["node"] = name;
+      findings.push_back(std::move(found));
+    }
+    node.erase("unreached");
   }
   return findings;
 }
@@ -133,6 +154,7 @@ HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
         "This node has no contact with a majority of the cluster: nothing can be changed, and what it knows may be old.",
         "If a voldmgmt has just restarted, ask again in a few seconds. Otherwise bring back the peers that do not "
         "answer; if they are lost for good: voldctl peer recover."));
+  for (Json& each : cut_links(nodes)) findings.push_back(std::move(each));
   for (auto& [name, node] : nodes.items()) {
     for (Json& each : node["findings"]) {
       each["node"] = name;
@@ -165,7 +187,11 @@ Json DoctorHandler::local_report() const {
   options.raft_port = node_.options().raft_port;
   options.troubles = reconciler_.troubles();
   Json findings = examine_node(*state, options);
-  for (Json& each : unreachable_logs(*state, options.node)) findings.push_back(std::move(each));
+  const auto closed = closed_ports(*state, options.node);
+  Json unreached = Json::array();
+  for (const auto& [name, ports] : closed)
+    if (ports == "both") unreached.push_back(name);
+  for (Json& each : unreachable_logs(*state, closed)) findings.push_back(std::move(each));
   for (Json& each : unreachable_bricks(*state, node_)) findings.push_back(std::move(each));
   return {{"name", node_.identity().name},
           {"version", version_},
@@ -173,6 +199,7 @@ Json DoctorHandler::local_report() const {
           // A string, because some JSON parsers cannot hold 64 bits.
           {"state_hash", std::to_string(XXH3_64bits(text.data(), text.size()))},
           {"clock_ms", begun_ms + (wall_clock_ms() - begun_ms) / 2},
+          {"unreached", std::move(unreached)},
           {"findings", std::move(findings)}};
 }
 

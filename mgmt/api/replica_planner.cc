@@ -204,7 +204,8 @@ Explained<Json> SetReplicaOffline::propose(Proposal& proposal) {
   if (!set.can_spare(replica.id))
     return explain(
         fmt::format("Nothing was changed: without brick {}, its set would stop serving. Wait until the "
-                    "others are up and in sync: voldctl volume heal {} info.",
+                    "others are up and in sync: voldctl volume heal {} info. They must also reach each other: voldctl "
+                    "status.",
                     name_of(replica), before.map.name));
   if (auto spare = check_no_last_copy(before, set, replica); !spare) {
     // Only a stopped replica can have its disk repaired.

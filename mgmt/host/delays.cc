@@ -15,6 +15,39 @@ constexpr const char* kCheckLink =
 constexpr const char* kCheckDisk =
     "Check its disk (dmesg, iostat -x, smartctl), and the load and the network of its server.";
 
+// The addresses of the clients whose network path to the serving brick drops large frames.
+std::set<std::string> hosts_losing_frames(const status::Brick& serving) {
+  std::set<std::string> hosts;
+  for (const status::Client& client : *serving.clients)
+    if (client.loses_frames) hosts.insert(client.address);
+  return hosts;
+}
+
+// `subject` names the brick or replica, and ends with a space.
+void examine_paths(const std::string& volume, const BrickInstance& brick, const std::string& subject,
+                   const SetStatus& set, const status::Brick& live, Json& findings) {
+  if (live.replica->misses_mounts)
+    findings.push_back(
+        finding("warning", "ports", subject + "has given up the primary's role, because mounts cannot reach it.",
+                fmt::format("Check its link to the clients' network and the MTU there, and open its port {} to them.",
+                            brick.port)));
+  const std::set<std::string> losing = hosts_losing_frames(live);
+  if (!losing.empty())
+    findings.push_back(finding(
+        "error", "ports",
+        printable(fmt::format("{}cannot exchange large packets with {}, so reads and writes from there hang.", subject,
+                              fmt::join(losing, ", "))),
+        "Check the MTU of the network ports at both ends, and of the switches between them (ping -M do -s SIZE)."));
+  std::set<std::string> hosts = brick.id == set.primary.id ? hosts_without_primary(set) : std::set<std::string>();
+  for (const std::string& host : losing) hosts.erase(host);
+  if (hosts.empty()) return;
+  findings.push_back(finding(
+      "error", "ports",
+      printable(fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject, fmt::join(hosts, ", "))),
+      fmt::format("Open its port {} to them. Until then: voldctl volume hand-over {} {}", brick.port, volume,
+                  name_of(brick))));
+}
+
 }  // namespace
 
 std::vector<Delay> delays_in(const dht::BrickEntry& brick, const status::Bricks& bricks) {
@@ -34,6 +67,10 @@ std::vector<Delay> delays_in(const dht::BrickEntry& brick, const status::Bricks&
         {serving.replica->answers() ? serving.replica->id : brick.id,
          fmt::format("is slow, and has not answered a request for {} s.", *serving.longest_request_ms / 1000),
          kCheckDisk, true});
+  for (const ReplicaEntry& replica : brick.replicas) {
+    if (bricks.of(replica.id).replica->reads_slowly && std::ranges::count(delays, replica.id, &Delay::instance) == 0)
+      delays.push_back({replica.id, "has a disk that has become slow to read.", kCheckDisk});
+  }
   return delays;
 }
 
@@ -52,23 +89,13 @@ Json examine_delays(const ClusterState& state, const status::Bricks& bricks) {
     for (const dht::BrickEntry& whole : volume->map.bricks) {
       const std::vector<Delay> delays = delays_in(whole, bricks);
       const SetStatus set = SetStatus::of(whole, bricks);
-      const std::set<std::string> hosts = hosts_without_primary(set);
       for (const BrickInstance& brick : instances_of(whole)) {
         const std::string subject =
             fmt::format("{} {} of volume {} ", brick.is_replica ? "Replica" : "Brick", name_of(brick), name);
         if (const auto delay = std::ranges::find(delays, brick.id, &Delay::instance); delay != delays.end())
           findings.push_back(
               finding(delay->holds_up_clients ? "error" : "warning", "bricks", subject + delay->what, delay->mend));
-        if (bricks.of(brick.id).replica->misses_mounts)
-          findings.push_back(finding(
-              "warning", "ports", subject + "has given up the primary's role, because mounts cannot reach it.",
-              fmt::format("Check its link to the clients' network, and open its port {} to them.", brick.port)));
-        if (brick.id != set.primary.id || hosts.empty()) continue;
-        findings.push_back(finding("error", "ports",
-                                   printable(fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject,
-                                                         fmt::join(hosts, ", "))),
-                                   fmt::format("Open its port {} to them. Until then: voldctl volume hand-over {} {}",
-                                               brick.port, name, name_of(brick))));
+        examine_paths(name, brick, subject, set, bricks.of(brick.id), findings);
       }
     }
   }

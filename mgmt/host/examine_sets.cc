@@ -41,6 +41,23 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
   return say("warning", "is not in sync yet.", follow);
 }
 
+Json link_finding(const std::string& volume, const dht::BrickEntry& brick, const BrokenLink& link) {
+  const auto from = std::ranges::find(brick.replicas, link.from, &ReplicaEntry::id);
+  const auto to = std::ranges::find(brick.replicas, link.to, &ReplicaEntry::id);
+  if (from == brick.replicas.end() || to == brick.replicas.end()) return nullptr;
+  const char* const risk = "The set may stop serving if another replica fails.";
+  if (link.passes_small_frames)
+    return finding("error", "ports",
+                   fmt::format("The network drops large packets between replicas {} and {} of volume {}. {}",
+                               name_of(*from), name_of(*to), volume, risk),
+                   "Check the MTU of their network ports, and of the switches between them (ping -M do -s SIZE).");
+  return finding(
+      "error", "ports",
+      fmt::format("Replica {} of volume {} cannot reach replica {}. {}", name_of(*from), volume, name_of(*to), risk),
+      fmt::format("Check the network between {} and {}, and open port {} of {}.", from->host, to->host, to->port,
+                  to->host));
+}
+
 // The limits are those of the alert VoldfsVerificationOverdue. Older releases report no times.
 void examine_comparisons(const std::string& volume, const std::string& subject, const SetStatus& set, Json& findings) {
   constexpr int64_t kDaySeconds = int64_t{24} * 3600, kVerifiedDaysMax = 40, kSweptDaysMax = 7;
@@ -78,6 +95,9 @@ void examine_set(const std::string& volume, const dht::BrickEntry& brick, const 
   if (!set.has_current_primary()) return;  // without one, no replica can be healed or replaced
   for (const ReplicaEntry& replica : brick.replicas) {
     if (Json found = replica_finding(volume, set, replica); !found.is_null()) findings.push_back(std::move(found));
+  }
+  for (const BrokenLink& link : set.broken_links()) {
+    if (Json found = link_finding(volume, brick, link); !found.is_null()) findings.push_back(std::move(found));
   }
   examine_comparisons(volume, subject, set, findings);
   if (set.primary.verification->unrepaired() != 0)

@@ -56,6 +56,23 @@ bool SetStatus::has_current_primary() const {
   return primary.answers() && (primary.serves || 2 * static_cast<size_t>(agreeing) >= primary.view->voters.size());
 }
 
+std::vector<BrokenLink> SetStatus::broken_links(const std::vector<Id>& stopping) const {
+  const auto counts = [&](const Id& id) {
+    return primary.view->voters.contains(id) && std::ranges::count(stopping, id) == 0 &&
+           (id == primary.id || primary.peer(id).reachable);
+  };
+  std::vector<BrokenLink> links;
+  for (const status::Replica& from : reports) {
+    for (const Id& to : primary.view->voters) {
+      const bool is_cut = from.unreached.contains(to);
+      if (!counts(from.id) || !counts(to) || (!is_cut && !from.loses_frames_to.contains(to))) continue;
+      const auto is_way_back = [&](const BrokenLink& link) { return link.from == to && link.to == from.id; };
+      if (std::ranges::none_of(links, is_way_back)) links.push_back({from.id, to, !is_cut});
+    }
+  }
+  return links;
+}
+
 bool SetStatus::can_spare(const Id& replica) const {
   const status::Replica own = report(replica);
   if (!own.answers() && !has_current_primary()) return false;  // it may have the only current copy
@@ -68,7 +85,7 @@ bool SetStatus::can_spare(const Id& replica) const {
   };
   const bool keeps_quorum =
       primary.view->voters.size() <= 2 || 2 * others_in(primary.view->voters) > primary.view->voters.size();
-  return keeps_quorum && !primary.view->changing_voters &&
+  return keeps_quorum && !primary.view->changing_voters && broken_links({replica}).empty() &&
          others_in(primary.view->in_sync) >= primary.view->min_in_sync;
 }
 

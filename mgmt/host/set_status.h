@@ -14,6 +14,12 @@ namespace voldfs::mgmt {
 // Whether this primary has brought its set to `brick` of that map version, so that it needs no leaving replica.
 bool has_released(const status::Brick& primary, const dht::BrickEntry& brick, uint64_t version);
 
+// The network path between two voters of a set that both run, if it does not work in the direction shown.
+struct BrokenLink {
+  Id from, to;
+  bool passes_small_frames = false;
+};
+
 struct SetStatus {
   std::vector<status::Replica> reports;  // of the replicas that have answered
   status::Replica primary;               // empty if none has answered, or if another replica knows of a later one
@@ -28,6 +34,8 @@ struct SetStatus {
   bool is_away(const Id& replica, const status::Bricks& bricks) const;
   // Whether the primary is sure to have every acknowledged change. One that is cut off may have been deposed.
   bool has_current_primary() const;
+  // At most one for each pair. Replicas in `stopping` are left out.
+  std::vector<BrokenLink> broken_links(const std::vector<Id>& stopping = {}) const;
   // Whether the set serves as before while this replica is stopped.
   bool can_spare(const Id& replica) const;
   // Whether it may have the only sound copy of a file: it has data and answers, and each other copy in sync has a tie

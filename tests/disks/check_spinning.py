@@ -19,6 +19,7 @@ from disks.spinning_set import SpinningSet  # noqa: E402
 from harness import sandbox  # noqa: E402
 from harness.builds import Build  # noqa: E402
 from harness.checks import WAIT_S, Failed, eventually, expect  # noqa: E402
+from harness.network import Network  # noqa: E402
 from upgrade import logs  # noqa: E402
 
 PAGE, MIB, GIB = 4096, 1 << 20, 1 << 30
@@ -269,6 +270,41 @@ def hung_primary(build, work):
     hung(build, work, is_primary=True)
 
 
+def slow_reads(build, work, is_primary):
+    """A mount that only reads gets its data from another copy once a disk needs 0.2 s for each read."""
+    volume = SpinningSet(build, work, "slow", host=None if is_primary else Network(seed=0).add_host("near"))
+    mib = 64
+    write_image(volume.top / "image", mib)
+    content = (volume.replicas[0].brick / "image").read_bytes()
+    volume.grow_old()
+    primary = volume.await_health()
+    victim = primary if is_primary else volume.replicas[1]
+    victim.drive.set_speed(seeks_per_s=5)
+    victim.drive.set_delayed(True)
+    reads_before = victim.drive.counts().reads
+    with opened(volume.top / "image", os.O_RDONLY | os.O_DIRECT) as fd, mmap.mmap(-1, PAGE) as block:
+        def read_elsewhere():
+            for offset in scattered(200, mib * MIB):
+                before = victim.drive.counts()
+                os.preadv(fd, [block], offset)
+                expect(f"the page at {offset}", block[:], content[offset:offset + PAGE])
+                expect("reads of the slow disk", victim.drive.counts().since(before).reads, 0)
+
+        eventually(read_elsewhere)
+    expect_at_least("reads of the slow disk at first", victim.drive.counts().reads - reads_before, 5)
+    expect("whether the slow replica is the primary", volume.await_health() is victim, False)
+    expect("hand-overs", len(volume.logged("primary_reads_slowly")), int(is_primary))
+    volume.finish()
+
+
+def slow_reads_secondary(build, work):
+    slow_reads(build, work, is_primary=False)
+
+
+def slow_reads_primary(build, work):
+    slow_reads(build, work, is_primary=True)
+
+
 def recent_period():
     """The primary forgets what the replicas have read whenever this changes; see brick/replica/stream/limits.h."""
     return time.clock_gettime(time.CLOCK_BOOTTIME) // 30
@@ -313,7 +349,8 @@ def cold_writes(build, work):
 
 if __name__ == "__main__":
     checks = {each.__name__: each for each in (model, blackout_image, blackout_tree, large_image, busy_is_not_hung,
-                                               hung_secondary, hung_primary, cold_writes)}
+                                               hung_secondary, hung_primary, slow_reads_secondary, slow_reads_primary,
+                                               cold_writes)}
     seed = int(os.environ.get("VOLDFS_SEED") or random.randrange(1 << 32))
     print(f"VOLDFS_SEED={seed}", flush=True)
     random.seed(seed)

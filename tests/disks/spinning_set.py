@@ -13,6 +13,7 @@ from pathlib import Path
 from benchmark.bricks import make_bricks
 from benchmark.disk import SpinningDisk, black_out, end_processes
 from harness.checks import WAIT_S, Failed, eventually, expect, run
+from harness.network import ROUTER
 
 REPLICAS = 3
 
@@ -47,20 +48,24 @@ class Replica:
 
 
 class SpinningSet:
-    """Healthy and mounted at `top`, with the disks' delay off. `fill` gets the first brick before it is adopted."""
+    """Healthy and mounted at `top`, with the disks' delay off. `fill` gets the first brick before it is adopted.
 
-    def __init__(self, build, work, name, disk_gib=8, flags=(), fill=None):
-        self.build, self.flags = build, flags
+    With a `host` of harness.network, the second replica and the mount run there, and the others on the router."""
+
+    def __init__(self, build, work, name, disk_gib=8, flags=(), fill=None, host=None):
+        self.build, self.flags, self.enter_host = build, flags, host.enter if host else []
         self.top, self.map = work / name, work / f"{name}.json"
         root_fd = os.open(work, os.O_RDONLY)
         self.replicas = [Replica(work, f"{name}-{number}", root_fd, disk_gib) for number in range(REPLICAS)]
         os.close(root_fd)
         if fill:
             fill(self.replicas[0].brick)
-        names = [f"127.0.0.{number + 2}:{replica.brick}" for number, replica in enumerate(self.replicas)]
+        addresses = [ROUTER, host.address, ROUTER] if host else [f"127.0.0.{number + 2}" for number in range(REPLICAS)]
+        names = [f"{address}:{replica.brick}" for address, replica in zip(addresses, self.replicas, strict=True)]
         bricks = make_bricks(run, str(build.bin), str(self.map), f"--replica={REPLICAS}", "--unix-dir", "", "vol",
                              *names, encryption="off")
         self.commands = [brick.command for brick in bricks]
+        self.commands[1] = [*self.enter_host, *self.commands[1]]
         entries = json.loads(self.map.read_text())["bricks"][0]["replicas"]
         for replica, entry in zip(self.replicas, entries, strict=True):
             replica.id = entry["id"]
@@ -74,7 +79,7 @@ class SpinningSet:
             replica.start([*command, *self.flags])
 
     def mount(self):
-        run(self.build.bin / "mount.voldfs", self.map, self.top, "-o", f"log-file={self.top}.log")
+        run(*self.enter_host, self.build.bin / "mount.voldfs", self.map, self.top, "-o", f"log-file={self.top}.log")
 
     def pids(self):
         return [replica.process.pid for replica in self.replicas]

@@ -32,13 +32,14 @@ LOCK = "python3 -c 'import fcntl; fcntl.lockf(f := open(\"/srv/mnt/lock\", \"a\"
 
 
 class Site:
-    def __init__(self, machines, kind):
-        self.servers, self.clients = machines[:3], machines[3:]
+    def __init__(self, machines, kind, client_build=None):
+        self.servers, self.clients, self.client_build = machines[:3], machines[3:], client_build
         self.first = self.servers[0]
         self.first.output("gluster peer probe node2 && gluster peer probe node3")
         self.volume(f"create vol {kind} force")
         self.volume("start vol")
-        if "replica" in kind:
+        self.is_replicated = "replica" in kind
+        if self.is_replicated:
             self.await_health()
 
     def volume(self, words):
@@ -64,7 +65,7 @@ class Site:
     def mount(self, *machines):
         secret = self.first.output("cat /var/lib/voldfs/maps/vol.json.secret").strip()
         for node in machines:
-            programs = f"{sys.argv[3]}/bin/" if sys.argv[3:] and node in self.clients else ""
+            programs = f"{self.client_build}/bin/" if self.client_build and node in self.clients else ""
             node.output(f"umask 077; echo {secret} >/run/secret; "
                         f"{programs}voldfs node1,node2,node3:/vol /srv/mnt -o secret=/run/secret")
 
@@ -226,7 +227,8 @@ def main():
         if re.search("".join(sys.argv[2:3]), check.__name__):
             print(check.__name__, kind, flush=True)
             with nodes.started(6, sys.argv[1]) as machines:
-                check(Site(machines, kind))
+                check(Site(machines, kind, *sys.argv[3:]))
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -22,9 +22,10 @@ struct Client {
   bool reclaiming = false, internal = false, follows_moves = false;
   bool encrypted = false, knows_tls = false, previous_secret = false;
   Optional<std::string> version{};  // empty: before 0.4.0; none: the brick does not know
+  bool loses_frames = false;        // its network path to this brick drops large frames
   VOLDFS_FIELDS(client, host, address, transport, since, lease_left_ms, connections, session, requests, microseconds,
                 bytes_in, bytes_out, reclaiming, internal, follows_moves, encrypted, knows_tls, previous_secret,
-                version);
+                version, loses_frames);
 };
 
 struct FileSystem {
@@ -125,8 +126,13 @@ struct Replica {
   bool erased = false;                         // another program has removed or replaced files of its .voldfs
   Optional<int64_t> verified_at{}, swept_at{};
   bool misses_mounts = false;  // it has handed over because mounts did not reach it, and none of them has since
+  // The other replicas that do not answer its heartbeats, and those to which its path drops large frames. Releases
+  // before 0.5.0 report neither.
+  Ids unreached{}, loses_frames_to{};
+  bool reads_slowly = false;  // its disk has become slow to read
   VOLDFS_FIELDS(id, role, condition, serves, superseded, rolled_back, elections_won, position, view, quarantine,
-                verification, settled, swept, peers, searching_hosts, erased, verified_at, swept_at, misses_mounts);
+                verification, settled, swept, peers, searching_hosts, erased, verified_at, swept_at, misses_mounts,
+                unreached, loses_frames_to, reads_slowly);
 
   bool answers() const { return !id.is_none(); }
   bool is_primary() const { return role == Role::kPrimary; }

@@ -7,6 +7,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/replica/net/socket_link.h"
+#include "brick/wire/echo.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::replica {
@@ -84,7 +85,8 @@ void GatewayConnection::answer_queries(server::RequestChannel& channel, const Id
     const auto policy = context_.access.policy();
     if (!policy->keeps(info)) return;
     if (request->op() == wire::Op::kViewGet && context_.handlers.searches != nullptr) {
-      if (search) search->note_question();
+      if (request->header.flags & wire::kRequestFlagLosesFrames) search.reset();  // this replica could not serve it
+      else if (search) search->note_question();
       else search.emplace(*context_.handlers.searches, client, info.address, may_mount(*policy, client, info));
     }
     wire::ReplyBuilder reply;
@@ -100,6 +102,8 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, c
   using wire::Op;
   const Op op = request.op();
   if (op == Op::kQuota) return answer_quota_query(request, reply);
+  const std::string_view text(reinterpret_cast<const char*>(request.data.data()), request.data.size());
+  if (op == Op::kEcho) return wire::front_size(request.header) == 0 ? set_reply_text(reply, text) : fail(EPROTO);
   const bool changes = op == Op::kMapPut || op == Op::kReplicaCommand;
   if (!changes && op != Op::kMapGet && op != Op::kStatus && op != Op::kViewGet)
     return fail(wire::op_info(op) != nullptr ? EPERM : ENOSYS);
@@ -107,7 +111,6 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, c
   // Any brick of the host may answer at the map port, so a command could meet the wrong replica.
   if (op == Op::kReplicaCommand && (peer_.ask_only || !context_.access.policy()->may_command(sender)))
     return fail(EPERM);
-  const std::string_view text(reinterpret_cast<const char*>(request.data.data()), request.data.size());
   if (op == Op::kMapPut && !context_.access.policy()->may_put_map(sender, text)) return fail(EPERM);
   switch (op) {
     case Op::kMapGet: return set_reply_text(reply, context_.access.map_for_clients());

@@ -6,6 +6,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <sstream>
 #include <string>
@@ -14,6 +15,14 @@
 #include "brick/replica/role/limits.h"
 
 namespace voldfs::replica {
+namespace {
+
+bool is_sound_rate(uint64_t requests, uint64_t sectors, uint64_t window_ms) {
+  return requests * 1000 / window_ms >= kSoundRequestsPerSecond ||
+         sectors * 1000 / window_ms * 512 >= kSoundBytesPerSecond;
+}
+
+}  // namespace
 
 unique_fd DiskMeter::counters_of(int fd) {
   const auto open = [](dev_t device) {
@@ -37,7 +46,24 @@ std::optional<DiskMeter::Sample> DiskMeter::read(int64_t now_ms) const {
   std::array<uint64_t, 10> fields{};
   for (uint64_t& field : fields) line >> field;
   if (!line) return std::nullopt;
-  return Sample{now_ms, fields[0], fields[3], fields[4], fields[2] + fields[6], fields[9]};
+  return Sample{now_ms, fields[0], fields[3], fields[2], fields[4], fields[7], fields[2] + fields[6], fields[9]};
+}
+
+// The reads of a sound disk take long too if many wait at once, if they are large, or if they wait behind many writes.
+void DiskMeter::judge_reads(const Sample& first, const Sample& now) {
+  const auto window_ms = static_cast<uint64_t>(now.time_ms - first.time_ms);
+  const uint64_t reads = now.reads - first.reads, read_sectors = now.read_sectors - first.read_sectors;
+  const uint64_t read_ms = static_cast<uint32_t>(now.read_ms - first.read_ms);
+  const bool waits_for_writes = static_cast<uint32_t>(now.write_ms - first.write_ms) > read_ms;
+  const bool is_slow = read_ms >= kSlowReadMs * reads && !is_sound_rate(reads, read_sectors, window_ms);
+  if (is_slow && waits_for_writes &&
+      is_sound_rate(now.writes - first.writes, now.sectors - first.sectors - read_sectors, window_ms))
+    return;
+  if (now.time_ms - slow_sample_ms_ > kSlowReadsForgottenMs) slow_samples_ = 0;
+  slow_samples_ = std::clamp(slow_samples_ + (is_slow ? 1 : -1), 0, kSlowReadSamples);
+  if (is_slow) slow_sample_ms_ = now.time_ms;
+  if (slow_samples_ == kSlowReadSamples) slow_until_ms_ = now.time_ms + kSlowReadsLastMs;
+  if (slow_samples_ == 0) slow_until_ms_ = 0;
 }
 
 DiskLoad DiskMeter::load(int64_t now_ms) {
@@ -57,16 +83,16 @@ DiskLoad DiskMeter::load(int64_t now_ms) {
   while (samples_.size() > 1 && now_ms - samples_[1].time_ms >= kDiskWindowMs) samples_.pop_front();
   const Sample first = samples_.front();
   samples_.push_back(*now);
+  if (now->reads > last.reads) judge_reads(first, *now);
 
   const auto window_ms = static_cast<uint64_t>(now_ms - first.time_ms);
-  const auto per_second = [window_ms](uint64_t count) { return count * 1000 / window_ms; };
   const uint64_t reads = now->reads - first.reads, writes = now->writes - first.writes;
-  const bool has_rate = per_second(reads + writes) >= kSoundRequestsPerSecond ||
-                        per_second(now->sectors - first.sectors) * 512 >= kSoundBytesPerSecond;
+  const bool has_rate = is_sound_rate(reads + writes, now->sectors - first.sectors, window_ms);
   return load_ = {.works = has_rate && writes != 0,
-                  .reads = per_second(reads) >= kSoundRequestsPerSecond,
+                  .reads = is_sound_rate(reads, 0, window_ms),
                   .is_saturated = uint64_t{2} * static_cast<uint32_t>(now->busy_ms - first.busy_ms) >= window_ms,
-                  .has_sought = now_ms < sought_until_ms_};
+                  .has_sought = now_ms < sought_until_ms_,
+                  .reads_slowly = now_ms < slow_until_ms_};
 }
 
 }  // namespace voldfs::replica

@@ -24,15 +24,18 @@ class DiskMeter {
  private:
   struct Sample {
     int64_t time_ms = 0;
-    uint64_t reads = 0, read_ms = 0, writes = 0, sectors = 0, busy_ms = 0;
+    uint64_t reads = 0, read_ms = 0, read_sectors = 0, writes = 0, write_ms = 0, sectors = 0, busy_ms = 0;
   };
 
   std::optional<Sample> read(int64_t now_ms) const;
+  void judge_reads(const Sample& first, const Sample& now) REQUIRES(mutex_);
 
   const unique_fd counters_;
   Mutex<LockLevel::kLeaf> mutex_;
   std::deque<Sample> samples_ GUARDED_BY(mutex_);  // of the last kDiskWindowMs, the oldest first
   int64_t sought_until_ms_ GUARDED_BY(mutex_) = 0;
+  int slow_samples_ GUARDED_BY(mutex_) = 0;  // up to kSlowReadSamples
+  int64_t slow_sample_ms_ GUARDED_BY(mutex_) = 0, slow_until_ms_ GUARDED_BY(mutex_) = 0;
   DiskLoad load_ GUARDED_BY(mutex_);
 };
 

@@ -150,6 +150,8 @@ void Membership::watch_disks() {
     const DiskLoad load = term_.context.voter.disk_load_of(voter);
     member.pace.sample_disk(load);
     if (load.works) member.disk_worked_ms = now_ms;
+    member.reads_slowly = load.reads_slowly;
+    member.has_read_slowly |= load.reads_slowly;
     has_one_sought |= load.has_sought && stored_.is_in_sync(voter);
   }
   term_.sequencer.set_prefetching(has_one_sought);
@@ -256,7 +258,8 @@ Id Membership::successor_among(const SetGoal& goal) const {
   for (const Member& member : members_) {
     const MemberState state = assess(member);
     if (!state.can_succeed()) continue;
-    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone && !state.peer.is_provisional) {
+    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone && !state.reads_slowly &&
+        !state.peer.is_provisional) {
       if (!term_.context.reach.has_yielded(state.peer.voter)) return state.peer.voter;
       if (yielded.is_none()) yielded = state.peer.voter;
     }
@@ -439,7 +442,8 @@ MemberState Membership::assess(const Member& member) const {
   state.health = health_of(member, state);
   state.slowness = member.slowness;
   state.is_excused = member.is_excused;
-  state.was_slow = member.slow_ms != 0;
+  state.was_slow = member.slow_ms != 0 || member.has_read_slowly;
+  state.reads_slowly = member.reads_slowly;
   state.wait_ms = member.pace.wait_ms();
   return state;
 }

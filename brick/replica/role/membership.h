@@ -23,7 +23,8 @@ struct MemberState {
   bool is_in_sync = false;
   int64_t in_sync_for_ms = 0;
   Slowness slowness = Slowness::kNone;  // why it is kept out, or would be if the set could do without it
-  bool was_slow = false;                // ever in this term
+  bool was_slow = false;                // ever in this term, in reading too
+  bool reads_slowly = false;
   bool is_excused = false;              // see Membership::excuse()
   int64_t wait_ms = 0;                  // of its oldest work
 
@@ -85,6 +86,7 @@ class Membership {
     int64_t heal_moved_ms = 0;
     Pace pace;
     int64_t disk_worked_ms = 0;  // when its disk last completed requests as a sound one does
+    bool reads_slowly = false, has_read_slowly = false;
     Slowness slowness = Slowness::kNone;
     int64_t slow_ms = 0;  // when it was last found slow; 0: never
   };

@@ -126,6 +126,20 @@ void Primary::yield_if_cut_off() {
   request_retirement(retirement);
 }
 
+void Primary::yield_if_slow_to_read() {
+  if (!context_.disk_meter.load(boottime_ms()).reads_slowly || !is_serving()) return;
+  const Id successor = best_successor();
+  const auto is_better = [&](const MemberState& member) {
+    return member.peer.voter == successor && member.can_succeed() && !member.reads_slowly &&
+           member.slowness == Slowness::kNone && !member.peer.is_provisional && !context_.reach.has_yielded(successor);
+  };
+  if (std::ranges::none_of(membership_.members(), is_better) ||
+      !context_.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, context_.patience.slow_hand_overs_ms()))
+    return;
+  spdlog::warn("primary_reads_slowly term={} reason=\"its disk needs far longer for a read than the others\"", term());
+  request_retirement({"its disk is slow to read", successor});
+}
+
 std::optional<Retirement> Primary::due_retirement() const {
   const VoterState voter = context_.voter.state();
   if (!term_.lasts_in(voter)) return Retirement{"deposed"};

@@ -128,6 +128,7 @@ Retirement RoleSwitch::await_retirement(Primary& primary) {
   for (;; wakeup_.wait(kRoleTickMs)) {
     if (is_killed_.load()) return {"killed", {}, true};
     primary.yield_if_cut_off();
+    primary.yield_if_slow_to_read();
     if (const auto due = primary.due_retirement()) return *due;
     if (is_stopping_.load()) return {"it stops", primary.best_successor()};
   }

@@ -147,10 +147,17 @@ void Secondary::wake() {
 
 Result<size_t> Secondary::read(const wire::CopyReadBody& request, std::span<std::byte> into) {
   if (!context_.disk.is_ok()) return fail(EIO);
+  if (leaves_reads_to_primary()) return fail(EBUSY);
   const Pacer::Request of_client(context_.directory->pacer());
   const auto size = read_copy(context_.copy, follower_, request, into);
   read_bytes_ += size.value_or(0);
   return size;
+}
+
+bool Secondary::leaves_reads_to_primary() const {
+  if (!context_.disk_meter.load(boottime_ms()).reads_slowly) return false;
+  const std::optional<View> view = context_.voter.state().view;
+  return view && !context_.voter.disk_load_of(view->primary).reads_slowly;
 }
 
 bool Secondary::has_link() const {

@@ -31,6 +31,7 @@ class Secondary {
   uint64_t read_bytes() const { return read_bytes_.load(); }
 
  private:
+  bool leaves_reads_to_primary() const;  // because this disk reads slowly, and the primary's does not
   Greeting::Answer admit(const Opening& opening, Link* writer);
   bool follows(const Opening& opening) const;
   Result<void> greet(Link& link, Greeting::Answer answer, const Follower::Refused* refused = nullptr);

@@ -12,6 +12,7 @@
 #include "brick/base/descriptors.h"
 #include "brick/server/ops/dispatch.h"
 #include "brick/server/state/limits.h"
+#include "brick/wire/echo.h"
 #include "brick/wire/frame.h"
 
 namespace voldfs::server {
@@ -126,6 +127,7 @@ class ControlLane {
       // The answer renews grants, which the next primary takes to have begun under our lease.
       if (!server_.is_serving()) return true;
       reply.set_body(wire::HeartbeatBody{session_->lease_ms(), is_told_all ? session_->grants_ms() : 0});
+      exchange_path_news(request, reply);
     } else if (request.op() == wire::Op::kBye && request.header.body_size == 0) {
       spdlog::info("session_ended session={} client={}", session_->id(), session_->client().hex());
       // Unmounted: nobody is left who could show what it was told, and nobody who would acknowledge.
@@ -144,6 +146,15 @@ class ControlLane {
     std::memcpy(out.data(), &reply.header, sizeof reply.header);
     std::memcpy(out.data() + sizeof reply.header, reply.body.data(), reply.header.body_size);
     return send(out.data(), sizeof reply.header + reply.header.body_size);
+  }
+
+  // A client without a transfer does not notice that its path loses large frames. It would count as served, and keep
+  // the primary's role here.
+  void exchange_path_news(const wire::RequestView& heartbeat, wire::ReplyBuilder& reply) {
+    session_->set_loses_frames((heartbeat.header.flags & wire::kRequestFlagLosesFrames) != 0);
+    if (session_->loses_frames()) server_.tests_paths_until_ms = boottime_ms() + kTestPathsMs;
+    if (session_->knows_echo() && boottime_ms() < server_.tests_paths_until_ms)
+      reply.header.flags |= wire::kReplyFlagTestPath;
   }
 
   bool take_ack(const wire::RequestView& request) {

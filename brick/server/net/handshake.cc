@@ -8,6 +8,7 @@
 #include "brick/server/state/limits.h"
 #include "brick/wire/access.h"
 #include "brick/wire/barriers.h"
+#include "brick/wire/echo.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/view.h"
@@ -18,7 +19,7 @@ namespace {
 
 // Those that a connection from `peer` has. Writes to a descriptor would not reach the other replicas.
 uint64_t features_of(const Peer& peer, bool is_replica) {
-  return wire::kFeatureBarriers |
+  return wire::kFeatureBarriers | wire::kFeatureEcho |
          wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureHints |
          (is_replica ? wire::kFeatureReplicas : 0) | (peer.trusted && !is_replica ? wire::kFeatureDescriptors : 0);
 }

@@ -4,6 +4,7 @@
 
 #include "brick/server/state/limits.h"
 #include "brick/wire/barriers.h"
+#include "brick/wire/echo.h"
 
 namespace voldfs::server {
 
@@ -31,6 +32,7 @@ Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& p
   if (recalls_names) session->set_recalls_names();
   if (hello.features & wire::kFeatureMoves) session->set_follows_moves();
   if (hello.features & wire::kFeatureBarriers) session->set_handles_barriers();
+  if (hello.features & wire::kFeatureEcho) session->set_knows_echo();
   if (hello.kind == ConnectionKind::kControl) {
     session->set_peer(peer.name, client.info);
     session->renew();

@@ -75,7 +75,8 @@ status::Client client_of(const Session& session) {
           .encrypted = connection.is_encrypted,
           .knows_tls = connection.is_sealed,
           .previous_secret = connection.has_previous_secret,
-          .version = known ? release_text(connection.release) : status::Optional<std::string>()};
+          .version = known ? release_text(connection.release) : status::Optional<std::string>(),
+          .loses_frames = session.loses_frames()};
 }
 
 }  // namespace
@@ -172,6 +173,11 @@ Result<void> op_map_put(Call& call) {
   if (call.server == nullptr) return {};
   call.server->access.refresh_options();
   if (call.store.map_version() != before) call.server->spread_map();
+  return {};
+}
+
+Result<void> op_echo(Call& call) {
+  call.reply.data.assign(call.request.data.begin(), call.request.data.end());
   return {};
 }
 

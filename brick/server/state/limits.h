@@ -40,6 +40,7 @@ inline constexpr uint32_t kPayloadWaitMs = 100;
 // Sessions
 inline constexpr size_t kSessionsMax = 1024;  // beyond: EUSERS at the handshake
 inline constexpr uint32_t kLeaseMsDefault = 20'000;
+inline constexpr int64_t kTestPathsMs = 3'000;   // after a client's report of lost frames, the others are told to test
 inline constexpr int64_t kHousekeepingMs = 200;  // between two looks at leases and grace
 // The grace period is prolonged while clients reclaim: until none has for a quarter of it, at most to ten times its
 // length.

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "mgmt/host/conversion.h"
+#include "mgmt/host/delays.h"
 #include "mgmt/host/examine_sets.h"
 #include "mgmt/host/older_programs.h"
 #include "mgmt/host/set_placement.h"
@@ -130,6 +131,28 @@ TEST_F(ReplicaSetTest, Changes_GiveEventsOnce_AndFindings) {
   before = status().primary;
   said(1)["view"]["in_sync"].push_back(id(0).uuid());
   EXPECT_EQ(events_since(before), "replica.healed a:/x;");
+}
+
+TEST_F(ReplicaSetTest, BrokenLinkBetweenSecondaries_IsOneError_AndThePrimaryIsNeeded) {
+  for (const char* field : {"unreached", "loses_frames_to"}) {
+    said(0)[field] = {id(2).uuid()};
+    said(2)[field] = {id(0).uuid()};
+    EXPECT_EQ(Json::parse(findings()).size(), 1U) << findings();
+    EXPECT_FALSE(status().can_spare(id(1)));
+    EXPECT_TRUE(status().can_spare(id(0)));
+    said(0).erase(field);
+    said(2).erase(field);
+  }
+  said(0)["unreached"] = {id(2).uuid()};
+  EXPECT_THAT(findings(), HasSubstr("Replica a:/x of volume vol cannot reach replica c:/x."));
+  said(1)["peers"][1]["reachable"] = false;  // then it is the replica that is down
+  EXPECT_THAT(status().broken_links(), testing::IsEmpty());
+}
+
+TEST_F(ReplicaSetTest, DiskThatReadsSlowly_IsAWarning) {
+  said(2)["reads_slowly"] = true;
+  EXPECT_THAT(findings(examine_delays),
+              testing::AllOf(HasSubstr("c:/x of volume vol has a disk that has become slow to read."), HasSubstr("warning")));
 }
 
 TEST_F(ReplicaSetTest, ReplicaThatOnlyItsPrimaryReaches_IsStillNeeded) {

@@ -55,6 +55,10 @@ std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, 
   if (primary.view->voters.size() > 2 && 2 * voters <= primary.view->voters.size())
     return fmt::format("{} would keep {} of its {} votes, and needs a majority", subject, voters,
                        primary.view->voters.size());
+  if (const auto broken = set.broken_links(stopping); !broken.empty())
+    return subject + (broken.front().passes_small_frames
+                          ? " would keep replicas between which the network drops large packets"
+                          : " would keep replicas that cannot reach each other");
   return "";
 }
 
