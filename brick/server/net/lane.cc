@@ -40,6 +40,15 @@ bool is_authorized(const AccessControl& access, const ConnectionInfo& sender, co
 
 int64_t deadline_in(int64_t milliseconds) { return monotonic_us() + milliseconds * 1000; }
 
+// Without a restart or a failover to explain it, this line shows that a connection has timed out or was cut.
+void log_resend(ServerState& server, const wire::RequestHeader& request, const Peer& peer) {
+  const int64_t now_ms = boottime_ms();
+  int64_t next_ms = server.next_resend_log_ms.load();
+  if (now_ms >= next_ms && server.next_resend_log_ms.compare_exchange_strong(next_ms, now_ms + kResendLogMs))
+    spdlog::info("request_resent op={} session={} peer={}", wire::op_name(static_cast<wire::Op>(request.op)),
+                 request.session, peer.name);
+}
+
 bool await_commit(const ServerState& server, Session* session) {
   return session != nullptr && session->to_reclaim() ? server.await_commit_for(*session) : server.await_commit();
 }
@@ -159,6 +168,7 @@ void Lane::serve_requests(Stream& stream) {
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
     if (!is_still_admitted()) return;  // the client's next handshake tells it the new terms, or the reason
+    if (header_.flags & wire::kRequestFlagResend) log_resend(server_, header_, peer_);
     if (server_.set && header_.data_size != 0) server_.set->count_upload(peer_.address, header_.data_size);
     const int64_t begin_us = monotonic_us();
     const bool is_of_mount = session_ && !wire::caches_nothing(session_->client());

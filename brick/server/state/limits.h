@@ -24,6 +24,7 @@ inline constexpr int64_t kSendMs = 30'000;      // that a peer takes nothing of 
 inline constexpr int64_t kLastReplyMs = 2'000;  // for replies under way when the brick stops; then closed
 inline constexpr int64_t kHandoverReplyMs = 200;  // the same at a primary, whose successor is waiting
 inline constexpr int64_t kTellFullMs = 60'000;  // between two warnings of connections that were refused
+inline constexpr int64_t kResendLogMs = 1'000;  // between two log lines about requests that were sent again
 inline constexpr size_t kLaneStack = 256 * 1024;
 inline constexpr unsigned kLaneRingEntries = 8;
 inline constexpr size_t kLaneInput = 8 * 1024;  // any request's header and front, or a small whole one

@@ -84,6 +84,7 @@ struct ServerState {
   std::function<void()> on_reclaimed{};  // a session has reclaimed everything; set before the first connection
   std::function<void()> on_limits_awaited{};  // the ledger is asked, and has not heeded the newest map; likewise
   std::atomic<int64_t> reclaimed_ms{0};  // boottime_ms() when a client last reclaimed something
+  std::atomic<int64_t> next_resend_log_ms{0};
   std::atomic<int64_t> tests_paths_until_ms{0};  // until then, heartbeats are answered with wire::kReplyFlagTestPath
 
   std::atomic<bool> stopping{false};
