@@ -73,6 +73,7 @@ class Replica::Impl {
   const Patience patience_;
   const std::shared_ptr<store::BrickDirectory> directory_;
   server::AccessControl access_;
+  const Dialer dial_ = make_dialer(*directory_, access_, options_.server.listen_address);
   DiskMeter disk_meter_;
   Wakeup role_wakeup_;
   HandOverBudget hand_overs_;
@@ -109,13 +110,12 @@ Explained<void> Replica::Impl::open() {
   watch_disk();
   const auto found_view = Voter::read_view(folder_.get());  // the voter reports an error
   const bool owed_scrub = !found_view || !*found_view || (*found_view)->owes_scrub;
-  const Dialer dial = make_dialer(*directory_, access_, options_.server.listen_address);
   auto voter = Voter::start({
       .folder = folder_.get(),
       .self = identity.replica,
       .is_witness = identity.is_witness,
       .election_timeout_ms = options_.election_timeout_ms,
-      .dial = dial,
+      .dial = dial_,
       .tree_state =
           [this] {
             return has_roles_.load() ? roles_->candidacy() : TreeState{Condition::kUnusable, durable_position()};
@@ -130,7 +130,7 @@ Explained<void> Replica::Impl::open() {
   voter_ = std::move(*voter);
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
-    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, reach_, dial,
+    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, reach_, dial_,
                              patience_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
@@ -245,7 +245,7 @@ wire::ViewBody Replica::Impl::view() {
 
 void Replica::Impl::serve_link(LinkKind kind, Link& link) {
   if (kind == LinkKind::kVotes) voter_->serve(link);
-  else if (kind == LinkKind::kProbe) answer_probes(link);
+  else if (kind == LinkKind::kProbe) answer_probes(link, dial_);
   else if (roles_) roles_->secondary().serve(kind, link);
 }
 

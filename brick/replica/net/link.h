@@ -24,9 +24,10 @@ inline constexpr uint64_t kLinkPasses = 32;       // comparisons are paced, keep
 inline constexpr uint64_t kLinkSearches = 64;     // a link for votes tells which mounts search for the primary
 inline constexpr uint64_t kLinkChain = 128;       // a secondary may be told to take the records from another one
 inline constexpr uint64_t kLinkCopies = 256;      // an update may name a range of another file instead of its data
+inline constexpr uint64_t kLinkReferences = 512;  // a link for probes may ask about the path to a third replica
 // Those that this program knows.
 inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional |
-                                          kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies;
+                                          kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies | kLinkReferences;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

@@ -1,5 +1,6 @@
 #include "brick/replica/net/link_probe.h"
 
+#include <cstring>
 #include <vector>
 
 #include "brick/base/clock.h"
@@ -10,35 +11,61 @@ namespace {
 
 constexpr int64_t kLinkProbeEveryMs = 1'000;
 constexpr int64_t kOlderReplicaPauseMs = 600'000;
+constexpr int64_t kAllSlowPauseMs = 60'000;
+constexpr int64_t kReferenceAnswerMs = 1'000;  // longer than any exchange on a fast path
 constexpr int64_t kQuickEchoMs = 20;
 constexpr uint16_t kEchoKiB = 9;  // more than a jumbo frame
 constexpr uint16_t kShortProbeKiB = 64, kLongProbeKiB = 1'024;
+constexpr uint16_t kReferenceType = 0x8000;
 
 // A message's type says how many KiB the answer is to have.
 Result<void> send_filler(Link& link, uint16_t kib, uint16_t answer_kib) {
   return link.send(answer_kib, {std::vector<std::byte>(size_t{kib} << 10U)});
 }
 
-Result<int64_t> exchange_ms(Link& link, uint16_t kib, uint16_t answer_kib) {
+Result<int64_t> exchange_ms(Link& link, uint16_t kib, uint16_t answer_kib, int64_t timeout_ms) {
   const int64_t began_ms = boottime_ms();
   return send_filler(link, kib, answer_kib)
-      .and_then([&] { return link.receive(kLinkSendMs); })
+      .and_then([&] { return link.receive(timeout_ms); })
       .map([&](const Message&) { return boottime_ms() - began_ms; });
 }
 
-// It sends more only while the path looks slow.
-Result<bool> is_path_fast(Link& link) {
-  const auto echo_ms = exchange_ms(link, kEchoKiB, kEchoKiB);
-  if (!echo_ms) return fail(echo_ms.error());
-  if (*echo_ms <= kQuickEchoMs) return true;
+// It sends the long probe only if the short one is too slow, as it is across a long round trip.
+Result<bool> has_fast_rate(Link& link, int64_t timeout_ms) {
   for (const uint16_t kib : {kShortProbeKiB, kLongProbeKiB}) {
     const int64_t limit_ms = int64_t{kib} * 1'024 / kSlowLinkBytesPerMs;
-    auto took_ms = exchange_ms(link, kib, 0);
-    if (took_ms && *took_ms <= limit_ms) took_ms = exchange_ms(link, 0, kib);
+    auto took_ms = exchange_ms(link, kib, 0, timeout_ms);
+    if (took_ms && *took_ms <= limit_ms) took_ms = exchange_ms(link, 0, kib, timeout_ms);
     if (!took_ms) return fail(took_ms.error());
     if (*took_ms <= limit_ms) return true;
   }
   return false;
+}
+
+// A quick echo saves the measurement. It shows that nothing waits for the path, even if that is slow.
+Result<bool> is_path_fast(Link& link) {
+  const auto echo_ms = exchange_ms(link, kEchoKiB, kEchoKiB, kLinkSendMs);
+  if (!echo_ms) return fail(echo_ms.error());
+  return *echo_ms <= kQuickEchoMs ? true : has_fast_rate(link, kLinkSendMs);
+}
+
+// Whether the peer has a fast path to `third`. One that is too old to be asked is taken to have one.
+Result<bool> is_reference_fast(Link& link, const Id& third) {
+  if ((link.features() & kLinkReferences) == 0) return true;
+  return link.send(kReferenceType, {std::as_bytes(std::span(&third, 1))})
+      .and_then([&] { return link.receive(kLinkSendMs); })
+      .map([](const Message& answer) { return answer.type != 0; });
+}
+
+Result<void> answer_reference(Link& link, std::span<const std::byte> payload, const Dialer& dial) {
+  Id third;
+  if (payload.size() != sizeof third) return fail(EPROTO);
+  std::memcpy(&third, payload.data(), sizeof third);
+  const auto dialed = dial(third, LinkKind::kProbe);
+  // The echo comes first because it fits into the socket, so a path that drops large frames cannot block the send.
+  const bool is_fast = dialed && exchange_ms(**dialed, kEchoKiB, kEchoKiB, kReferenceAnswerMs) &&
+                       has_fast_rate(**dialed, kReferenceAnswerMs) == true;
+  return link.send(is_fast ? 1 : 0, {});
 }
 
 }  // namespace
@@ -47,7 +74,7 @@ LinkProbe::LinkProbe(Dialer dial, const Id& replica) : dial_(std::move(dial)), r
   thread_.start("link-probe", [this] {
     // A link that breaks says nothing about speed. The heartbeats notice an outage.
     for (int64_t pause_ms = kLinkProbeEveryMs; thread_.wait(pause_ms); is_in_doubt_ = false)
-      pause_ms = probe_while_wanted() == fail(EPROTONOSUPPORT) ? kOlderReplicaPauseMs : kLinkProbeEveryMs;
+      pause_ms = probe_while_wanted();
     has_stopped_ = true;
   });
 }
@@ -58,28 +85,48 @@ void LinkProbe::stop() {
   if (const auto link = link_.lock()) link->shut_down();
 }
 
-Result<void> LinkProbe::probe_while_wanted() {
-  if (!is_wanted_.load()) return {};
+void LinkProbe::compare_with(const Id& third) {
+  const MutexLock lock(mutex_);
+  third_ = third;
+}
+
+Id LinkProbe::third() const {
+  const MutexLock lock(mutex_);
+  return third_;
+}
+
+int64_t LinkProbe::probe_while_wanted() {
+  if (third().is_none()) return kLinkProbeEveryMs;
   auto dialed = dial_(replica_, LinkKind::kProbe);
-  if (!dialed) return fail(dialed.error());
+  if (!dialed) return dialed.error().code == EPROTONOSUPPORT ? kOlderReplicaPauseMs : kLinkProbeEveryMs;
   const std::shared_ptr<Link> link = std::move(*dialed);
   {
     const MutexLock lock(mutex_);
     link_ = link;
   }
-  for (int64_t pause_ms = 0; thread_.wait(pause_ms) && is_wanted_.load();) {
+  bool has_passed = false;
+  for (int64_t pause_ms = 0; thread_.wait(pause_ms); pause_ms = kLinkProbeEveryMs) {
+    const Id other = third();
+    if (other.is_none()) break;
+    const auto has_better = has_passed ? true : is_reference_fast(*link, other);
+    if (has_better != true) return has_better ? kAllSlowPauseMs : kLinkProbeEveryMs;
     is_in_doubt_ = true;
     const auto is_fast = is_path_fast(*link);
-    if (!is_fast) return fail(is_fast.error());
-    is_in_doubt_ = !*is_fast;
-    pause_ms = kLinkProbeEveryMs;
+    if (!is_fast) break;
+    has_passed = *is_fast;
+    is_in_doubt_ = !has_passed;
   }
-  return {};
+  return kLinkProbeEveryMs;
 }
 
-void answer_probes(Link& link) {
-  while (const auto probe = link.receive(kLinkSendMs))
-    if (probe->type > kLongProbeKiB || !send_filler(link, probe->type, 0)) return;
+void answer_probes(Link& link, const Dialer& dial) {
+  while (const auto probe = link.receive(kLinkSendMs)) {
+    if (probe->type == kReferenceType) {
+      if (!answer_reference(link, probe->payload, dial)) return;
+    } else if (probe->type > kLongProbeKiB || !send_filler(link, probe->type, 0)) {
+      return;
+    }
+  }
 }
 
 }  // namespace voldfs::replica

@@ -19,8 +19,9 @@ class LinkProbe {
   LinkProbe(const LinkProbe&) = delete;
   LinkProbe& operator=(const LinkProbe&) = delete;
 
-  // It sends nothing while it is not wanted.
-  void set_wanted(bool is_wanted) { is_wanted_ = is_wanted; }
+  // A slow path is in doubt only if the replica has a fast one to `third`, because otherwise no primary would do
+  // better. Without a third replica it sends nothing.
+  void compare_with(const Id& third);
   // True from the start of a measurement until one has passed, so only a lasting doubt means something.
   bool is_in_doubt() const { return is_in_doubt_.load(); }
   // Does not wait.
@@ -28,17 +29,19 @@ class LinkProbe {
   bool has_stopped() const { return has_stopped_.load(); }
 
  private:
-  Result<void> probe_while_wanted();
+  Id third() const;
+  int64_t probe_while_wanted();  // returns the pause until the next call
 
   const Dialer dial_;
   const Id replica_;
-  std::atomic<bool> is_wanted_{false}, is_in_doubt_{false}, has_stopped_{false};
-  Mutex<LockLevel::kLeaf> mutex_;
+  std::atomic<bool> is_in_doubt_{false}, has_stopped_{false};
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  Id third_ GUARDED_BY(mutex_);
   std::weak_ptr<Link> link_ GUARDED_BY(mutex_);
   BackgroundThread thread_;
 };
 
 // Serves a kProbe link until it ends.
-void answer_probes(Link& link);
+void answer_probes(Link& link, const Dialer& dial);
 
 }  // namespace voldfs::replica

@@ -173,17 +173,19 @@ Slowness Membership::judge_paces() {
   const int64_t now_ms = boottime_ms();
   pace_.sample_primary(now_ms, term_.sequencer.change_wait_ms(), term_.sequencer.sync_wait_ms());
   std::vector<const Pace*> current;
+  std::vector<Id> current_ids;
   const uint64_t sent = term_.commits.flushed();
   for (Member& member : members_) {
     const MemberState state = assess(member);
     member.pace.sample_secondary(now_ms, state.follower, sent, member.peer.transit());
-    if (state.can_succeed()) current.push_back(&member.pace);
+    if (state.can_succeed()) current.push_back(&member.pace), current_ids.push_back(member.replica);
   }
   const bool probes = current.size() >= 2 && now_ms >= probes_from_ms_;
   bool do_all_probes_doubt = probes;
   for (Member& member : members_) {
     const MemberState state = assess(member);
-    member.probe.set_wanted(probes && state.can_succeed());
+    const bool is_probed = probes && state.can_succeed();
+    member.probe.compare_with(is_probed ? current_ids[current_ids[0] == member.replica ? 1 : 0] : Id{});
     if (state.can_succeed() && !member.probe.is_in_doubt()) do_all_probes_doubt = false;
     std::vector<const Pace*> others{&pace_};
     std::ranges::remove_copy(current, std::back_inserter(others), &member.pace);
