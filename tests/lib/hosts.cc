@@ -9,11 +9,16 @@
 #include <cstdio>
 #include <cstdlib>
 #include <thread>
+#include <utility>
 
 #include "tests/lib/programs.h"
 
 namespace voldfs::test {
 namespace {
+
+constexpr unsigned kSmallMtu = 1000;
+constexpr unsigned kSmallMtuTable = 1;
+constexpr unsigned kSmallMtuPriority = 30'000;  // after the rules that drop everything, and before the main table
 
 unique_fd make_network_namespace() {
   unique_fd made;
@@ -34,6 +39,8 @@ std::string rate_limit(const std::string& device, unsigned mbit_per_s) {
 
 }  // namespace
 
+// Without `gso_max_segs 1`, veth carries frames of up to 64 KiB. The route selects CUBIC, because a namespace may
+// choose its default only among the algorithms that the machine allows to all users.
 Hosts::Hosts(size_t count) : router_(make_network_namespace()) {
   constexpr const char* kRouter = "192.0.2.254";
   run_in_namespace(router_, "cd /proc/sys/net/ipv4; echo 1 >ip_forward; echo 0 | tee conf/*/rp_filter");
@@ -42,9 +49,10 @@ Hosts::Hosts(size_t count) : router_(make_network_namespace()) {
     run_in_namespace(router_, fmt::format("ip link add host{0} type veth peer name uplink netns {1};"
                                           "ip address add {2} peer {3} dev host{0}; ip link set host{0} up",
                                           host, namespace_file(host), kRouter, address(host)));
-    run_in_namespace(hosts_.back(), fmt::format("ip link set lo up; ip address add {0} peer {1} dev uplink;"
-                                                "ip link set uplink up; ip route add default via {1}",
-                                                address(host), kRouter));
+    run_in_namespace(hosts_.back(),
+                     fmt::format("ip link set lo up; ip address add {0} peer {1} dev uplink;"
+                                 "ip link set uplink gso_max_segs 1 up; ip route add default via {1} congctl cubic",
+                                 address(host), kRouter));
   }
 }
 
@@ -58,15 +66,23 @@ void Hosts::drop(size_t from, size_t to, uint16_t port) {
   add_rule(fmt::format("iif host{} to {} ipproto 6 dport {}", from, address(to), port));
 }
 
+// The packets take a route with a small MTU. The router drops its own ICMP messages, so the sender is not told.
+void Hosts::drop_large_frames(size_t from, size_t to) {
+  add_rule("iif lo ipproto 1");
+  run_in_namespace(router_, fmt::format("ip route replace {0} dev host{1} mtu lock {2} table {3};"
+                                        "ip rule add priority {4} iif host{5} to {0} table {3}",
+                                        address(to), to, kSmallMtu, kSmallMtuTable, kSmallMtuPriority, from));
+  undo_ += fmt::format("ip rule delete priority {};", kSmallMtuPriority);
+}
+
 void Hosts::isolate(size_t host) {
   add_rule(fmt::format("iif host{}", host));
   add_rule("to " + address(host));
 }
 
 void Hosts::reconnect_all() {
-  std::string script;
-  for (; rules_ > 0; --rules_) script += fmt::format("ip rule delete priority {};", rules_);
-  run_in_namespace(router_, script);
+  run_in_namespace(router_, std::exchange(undo_, ""));
+  rules_ = 0;
 }
 
 void Hosts::limit_sending(size_t host, unsigned mbit_per_s) {
@@ -95,6 +111,7 @@ std::string Hosts::run_in_namespace(const unique_fd& fd, const std::string& scri
 
 void Hosts::add_rule(const std::string& selector) {
   run_in_namespace(router_, fmt::format("ip rule add priority {} {} blackhole", ++rules_, selector));
+  undo_ += fmt::format("ip rule delete priority {};", rules_);
 }
 
 }  // namespace voldfs::test

@@ -11,7 +11,8 @@
 namespace voldfs::test {
 
 // Network namespaces that stand for hosts. One more routes between them, and can drop packets silently. None has a way
-// to the machine's own network. Failures are gtest's. One thread.
+// to the machine's own network. The hosts send Ethernet frames of 1500 bytes, and use TCP CUBIC. Failures are gtest's.
+// One thread.
 class Hosts {
  public:
   explicit Hosts(size_t count);
@@ -23,6 +24,8 @@ class Hosts {
   void drop(size_t from, size_t to);  // every packet in that direction
   // Only those to this port. Connections that `to` makes go on working.
   void drop(size_t from, size_t to, uint16_t port);
+  // Only those of more than 1000 bytes, as a switch port with too small an MTU does.
+  void drop_large_frames(size_t from, size_t to);
   void isolate(size_t host);
   void reconnect_all();
   void limit_sending(size_t host, unsigned mbit_per_s);
@@ -38,6 +41,7 @@ class Hosts {
   unique_fd router_;
   std::vector<unique_fd> hosts_;
   size_t rules_ = 0;
+  std::string undo_;  // the script that deletes the router's rules
 };
 
 }  // namespace voldfs::test
