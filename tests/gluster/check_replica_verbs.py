@@ -117,7 +117,8 @@ def hand_over_and_cut_off(node2: Node, node3: Node) -> None:
 def serve_while_a_heal_fails(node1: Node, node2: Node, node3: Node) -> None:
     node3.output("truncate -s 8G /srv/mnt/large")
     kill_brick(node2)
-    node2.output("ip link set eth0 up; trap '' XFSZ; ulimit -S -f 4000000; voldctl brick start /srv/b")
+    node2.link_up()
+    node2.output("trap '' XFSZ; ulimit -S -f 4000000; voldctl brick start /srv/b")
     node3.until("voldctl volume heal vol info | grep -q failed:")
     volume(node3, "heal vol info", 0, "large")
     kill_brick(node1)

@@ -78,6 +78,10 @@ class Node:
     def until(self, command):
         eventually(command, lambda: self.run(command).returncode == 0)
 
+    def link_up(self):
+        """The node sends Ethernet frames, and uses TCP CUBIC. A link that goes down loses the route that says so."""
+        self.output("ip link set eth0 gso_max_segs 1 up && ip route replace 10.9.0.0/24 dev eth0 congctl cubic")
+
     def start_daemon(self):
         daemon = f"voldmgmt --listen={self.address}:24107" if self.build else "glusterd --no-daemon"
         self.daemon_pid = int(self.output(f"setsid {daemon} >>/var/log/daemon.log 2>&1 & echo $!"))
@@ -110,7 +114,8 @@ def started(count, build):
                            f"peer name eth0 netns {node.unshare.pid}".split(), check=True)
             nodes[0].output(f"ip link set {node.name} master eth0 up")
         for node in nodes:
-            node.output(f"ip address add {node.address}/24 dev eth0 && ip link set eth0 up")
+            node.output(f"ip address add {node.address}/24 dev eth0")
+            node.link_up()
             node.start_daemon()
         for node in nodes:
             node.until(("voldctl" if build else "gluster") + " pool list | grep -q 'localhost.*Connected'")

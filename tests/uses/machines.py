@@ -11,6 +11,7 @@ from pathlib import Path
 from harness.checks import WAIT_S, eventually, expect, run
 
 SOURCE = Path(__file__).resolve().parents[2]
+NETWORK = "10.0.0.0/24"
 ADDRESSES = {"server1": "10.0.0.1", "server2": "10.0.0.2", "server3": "10.0.0.3", "client": "10.0.0.4"}
 COMMAND_S = 150
 POLL_S = 0.3  # a command on a machine takes several processes
@@ -84,13 +85,14 @@ class Machine:
         install_voldfs(self.root, self.build)
 
     def power_on(self):
-        """Returns before the machine has booted."""
+        """Returns before the machine has booted. It sends Ethernet frames, and uses TCP CUBIC."""
         run("sh", "-ec", f"""
             ip netns add {self.name}
             ip link add {self.name} up master switch type veth peer name eth0 netns {self.name}
             ip -n {self.name} address add {self.address}/24 dev eth0
-            ip -n {self.name} link set eth0 up
-            ip -n {self.name} route add default dev eth0""")
+            ip -n {self.name} link set eth0 gso_max_segs 1 up
+            ip -n {self.name} route replace {NETWORK} dev eth0 src {self.address} congctl cubic
+            ip -n {self.name} route add default dev eth0 congctl cubic""")
         binds = [f"--bind={self.disk}{path}:{path}" for path in ON_THE_DISK]
         with open(self.console, "ab") as console:
             self.nspawn = subprocess.Popen(

@@ -20,8 +20,8 @@ make_host() { # HOST
 	ip address add $NETWORK.254 peer "$NETWORK.$1" dev "host$1"
 	ip link set "host$1" up
 	on_host "$1" ip address add "$NETWORK.$1" peer $NETWORK.254 dev uplink
-	on_host "$1" ip link set uplink up
-	on_host "$1" ip route add default via $NETWORK.254
+	on_host "$1" ip link set uplink gso_max_segs 1 up
+	on_host "$1" ip route add default via $NETWORK.254 congctl cubic
 }
 
 mount_disk() { mount -o loop "$root/disk$1.img" "$root/disk$1"; } # SERVER

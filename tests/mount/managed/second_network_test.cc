@@ -35,11 +35,13 @@ class SecondNetworkFault : public MgmtNodes {
         "rm -f /etc/hosts; echo 127.0.0.1 localhost >/etc/hosts; mkdir " +
         mnt_);
     for (size_t i = 0; i < count; ++i) {
-      must(
-          fmt::format("ip link add front{0} type veth peer name front netns {1}; ip link set front{0} up;"
-                      "ip address add 203.0.113.99 peer {2} dev front{0}; {3} ip link set front up;"
-                      "{3} ip address add {2} peer 203.0.113.99 dev front; echo {2} server{0} >>/etc/hosts",
-                      i, hosts_.namespace_file(i), front(i), on(i)));
+      must(fmt::format(
+          "ip link add front{0} type veth peer name front netns {1};"
+          "ip link set front{0} gso_max_segs 1 up; {3} ip link set front gso_max_segs 1 up;"
+          "ip address add 203.0.113.99 peer {2} dev front{0}; ip route replace {2} dev front{0} congctl cubic;"
+          "{3} ip address add {2} peer 203.0.113.99 dev front;"
+          "{3} ip route replace 203.0.113.99 dev front congctl cubic; echo {2} server{0} >>/etc/hosts",
+          i, hosts_.namespace_file(i), front(i), on(i)));
       Node& node = nodes_.emplace_back();
       node.address = Hosts::address(i);
       node.dir = fmt::format("{}/{}", top_, i);
