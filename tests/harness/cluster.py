@@ -1,4 +1,4 @@
-"""A cluster of three nodes on loopback addresses. Each node may run the programs of either build."""
+"""Three nodes on loopback addresses, or on hosts of their own. Each node may run the programs of either build."""
 
 import json
 import os
@@ -6,11 +6,13 @@ import select
 import shutil
 import signal
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 from harness.builds import Build
 from harness.checks import WAIT_S, Failed, eventually, expect, run
+from harness.network import Host
 
 NODES = 3
 VOLUME = "vol"
@@ -33,8 +35,9 @@ def terminate(pid: int) -> None:
 class Node:
     """One voldmgmt and its brick of the volume. `build` is that of voldmgmt."""
 
-    def __init__(self, work: Path, number: int, build: Build) -> None:
-        self.name, self.address = f"node{number}", f"127.0.0.{number + 1}"
+    def __init__(self, work: Path, number: int, build: Build, host: Host | None = None) -> None:
+        self.name, self.address = f"node{number}", host.address if host else f"127.0.0.{number + 1}"
+        self.enter = host.enter if host else []
         self.directory, self.brick = work / self.name, work / f"brick{number}"
         self.directory.mkdir(exist_ok=True)
         self.start(build)
@@ -47,9 +50,11 @@ class Node:
         self.build = build
         flags = [f"--listen={self.address}:{API_PORT}", "--brick_manager=fork", *more_flags]
         flags += [f"--{kind}_dir={self.directory / kind}" for kind in ("state", "conf", "run", "log")]
+        if self.enter:
+            flags.append(f"--name={self.address}")  # All hosts have the machine's host name.
         with open(self.directory / "voldmgmt.log", "ab") as log:
-            self.daemon = subprocess.Popen([build.bin / "voldmgmt", *flags], stdin=subprocess.DEVNULL, stdout=log,
-                                           stderr=log)
+            self.daemon = subprocess.Popen([*self.enter, build.bin / "voldmgmt", *flags], stdin=subprocess.DEVNULL,
+                                           stdout=log, stderr=log)
 
     def stop(self) -> None:
         expect(f"exit status of voldmgmt on {self.name}, which should be running", self.daemon.poll(), None)
@@ -61,10 +66,10 @@ class Node:
         for kind in ("state", "conf", "run"):
             shutil.rmtree(self.directory / kind)
 
-    def voldctl(self, build: Build | None = None) -> list[str | Path]:
-        """The command line of the voldctl of `build`, by default of this node's build."""
+    def voldctl(self, build: Build | None = None, host: Host | None = None) -> list[str | Path]:
+        """The command line of the voldctl of `build` on `host`. Both default to this node's."""
         places = [f"--{kind}-dir={self.directory / kind}" for kind in ("state", "conf", "run")]
-        return [(build or self.build).bin / "voldctl", "--mode=script", *places]
+        return [*(host.enter if host else self.enter), (build or self.build).bin / "voldctl", "--mode=script", *places]
 
     def ctl(self, *words: str | Path, build: Build | None = None, statuses: tuple[int, ...] = (0,)) -> str:
         return run(*self.voldctl(build), *words, statuses=statuses)
@@ -99,8 +104,8 @@ class Node:
 
 
 class Cluster:
-    def __init__(self, work: Path, build: Build) -> None:
-        self.nodes = [Node(work, number, build) for number in range(1, NODES + 1)]
+    def __init__(self, work: Path, build: Build, hosts: Sequence[Host | None] = (None,) * NODES) -> None:
+        self.nodes = [Node(work, number, build, host) for number, host in enumerate(hosts, 1)]
         self.first = self.nodes[0]
         self.secret = work / "secret"
         self.map = work / "map.json"

@@ -10,6 +10,7 @@ from typing import Any
 from harness.builds import Build
 from harness.checks import eventually, expect, run
 from harness.cluster import VOLUME, Cluster
+from harness.network import Host
 
 # Before Linux 6.16 a mount of the first release keeps a name for a second after another mount has changed it.
 OLD_NAMES_EXACT_FROM = (6, 16)
@@ -23,7 +24,8 @@ def kernel_version() -> tuple[int, ...]:
 class Mount:
     """`transport` is "auto" (unix sockets and passthrough, as on a server) or "tcp" (as on another host)."""
 
-    def __init__(self, work: Path, cluster: Cluster, build: Build, transport: str) -> None:
+    def __init__(self, work: Path, cluster: Cluster, build: Build, transport: str, host: Host | None = None) -> None:
+        self.enter = host.enter if host else []
         self.cluster, self.build, self.transport = cluster, build, transport
         self.name = f"{build.age}-{'tcp' if transport == 'tcp' else 'local'}"
         self.path = work / self.name
@@ -39,7 +41,7 @@ class Mount:
         servers = ",".join(node.address for node in self.cluster.nodes)
         options = (f"transport={self.transport},secret={self.cluster.secret},map-cache={self.path}.maps,"
                    f"log-file={self.path}.log")
-        run(build.bin / "mount.voldfs", f"{servers}:/{VOLUME}", self.path, "-o", options)
+        run(*self.enter, build.bin / "mount.voldfs", f"{servers}:/{VOLUME}", self.path, "-o", options)
 
     def unmount(self) -> None:
         eventually(lambda: run("umount", self.path))  # the release of a closed file may still be on its way
