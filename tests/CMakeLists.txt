@@ -198,6 +198,7 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(monitoring.prometheus monitoring.browser monitoring.faults
     PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
   include(gluster/tests.cmake)
+  include(network/tests.cmake)
   include(quota/tests.cmake)
   include(uses/tests.cmake)
   foreach(what bad_sectors full_btrfs full_btrfs_replica last_copies new_files verifications)
