@@ -89,9 +89,13 @@ class Site:
 
         eventually(are_in_sync, BACKGROUND_S, POLL_S)
 
-    def secondary(self) -> Node:
+    def stop_secondary(self) -> Node:
         primary = next(each for each in self.replicas() if each["role"] == "primary")
-        return self.chance.choice([n for n in self.cluster.nodes if not primary["listen"].startswith(f"{n.address}:")])
+        node = self.chance.choice([n for n in self.cluster.nodes if not primary["listen"].startswith(f"{n.address}:")])
+        process = Path(f"/proc/{node.brick_pid()}/exe")
+        self.first.ctl("volume", "reset-brick", VOLUME, node.brick_name, "start", statuses=DONE)
+        eventually(lambda: expect(f"whether the replica on {node.name} runs", process.exists(), False))
+        return node
 
     def expect_tree(self, path: Path, wanted: dict) -> None:
         """Reads through a new mount. Its caches are empty, and the kernel has not yet enlarged its sockets' buffers."""
@@ -146,8 +150,7 @@ def run_workload(site: Site) -> None:
         run("cp", "-a", site.twin, site.work / "frozen")
         site.expect_tree(snapshot, frozen)
     with site.step("change files while a replica is down"):
-        brick = site.secondary().brick_name
-        site.first.ctl("volume", "reset-brick", VOLUME, brick, "start", statuses=DONE)
+        brick = site.stop_secondary().brick_name
         site.change()
         site.replace_large_file()
     with site.step("read the snapshot while the replica heals"):
