@@ -95,6 +95,17 @@ Explained<void> check_conversion(Proposal& proposal) {
   return {};
 }
 
+// Whether the replica's directory still holds it. A node that does not answer must not pass for one with a new disk,
+// because the administrator would then be told to empty the directory.
+Explained<bool> is_still_replica(const Proposal& proposal, const BrickInstance& replica) {
+  const Id& owner = proposal.volume->owners.at(replica.id);
+  const auto answer = ask_nodes(proposal, {{owner, Json{{"describe", Json::array({replica.path})}}}}).at(owner);
+  if (!answer)
+    return explain(fmt::format("Nothing was changed: {} has not said what {} holds now. Start voldmgmt there, or try again. {}",
+                               replica.node, replica.path, answer.error()));
+  return is_same_replica(voter_in(member_of(*answer, replica.path.c_str())), replica.id);
+}
+
 Explained<void> check_removal(Proposal& proposal, const std::vector<BrickInstance>& named,
                               const RemoveReplicas& command) {
   const auto after = proposal.dry_run(command);
@@ -227,8 +238,9 @@ Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
     return explain(placed.error());
   const Id& owner = before.owners.at(old.id);
   const bool is_in_place = command.bricks.front().path == old.path && command.bricks.front().peer == owner;
-  if (is_in_place && before.offline.contains(old.id) &&
-      is_same_replica(voter_in(describe_instances(proposal, before, {old}).at(old.id)), old.id)) {
+  const auto is_intact = is_in_place && before.offline.contains(old.id) ? is_still_replica(proposal, old) : false;
+  if (!is_intact) return explain(is_intact.error());
+  if (*is_intact) {
     proposal.notes.emplace_back("The directory is still the old replica, which starts again with its files.");
     return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
   }
