@@ -19,6 +19,6 @@ set(short_files --large-kib=1024 --restore-s=20)
 voldfs_network_test(copy.1gbit ${slow} --client=1000mbit ${headers})
 voldfs_network_test(copy.10mbit ${slow} --client=10mbit ${headers} --every=10 ${short_files})
 voldfs_network_test(copy.lossy ${slow} --client=50ms,1% ${headers} --every=10 ${short_files})
-# A replica takes a link below 16 Mbit/s for a fault, and a failover sends requests again. So the servers' links are faster.
 voldfs_network_test(rebalance.100mbit ${slow} --client=100mbit --servers=100mbit --rebalance)
 voldfs_network_test(rebalance.50ms ${slow} ${distant} --rebalance)
+voldfs_network_test(rebalance.lossy ${slow} --client=25ms,0.5% --servers=25ms,0.5% --rebalance ${short_files})
