@@ -96,19 +96,20 @@ voldfs_tests(mount_tests mount 180 ${CMAKE_CURRENT_SOURCE_DIR}/mount/*_test.cc $
 add_library(older_kernel SHARED lib/older_kernel.c)
 target_link_libraries(older_kernel PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(mount_tests older_kernel)
-# Where the kernel has FUSE over io_uring and it is switched on (tools/test does so), that was by it; and this is by /dev/fuse.
-function(by_dev_fuse target filter label timeout_s)
+# The tests use /dev/fuse, and run a second time with FUSE over io_uring. tools/test turns the kernel's switch on for the tests
+# that have io_uring in their label. They skip while it is off.
+function(over_io_uring target filter label timeout_s)
   voldfs_discover_kind(${target} "${filter}" ${label} ${timeout_s}
-    VARIANT dev_fuse PROPERTIES ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
+    VARIANT io_uring PROPERTIES ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=on)
 endfunction()
-by_dev_fuse(mount_tests "-*Slow.*" mount.dev_fuse 180)
-by_dev_fuse(mount_tests "*Slow.*" mount.dev_fuse.slow 1800)
+over_io_uring(mount_tests "-*Slow.*" mount.io_uring 180)
+over_io_uring(mount_tests "*Slow.*" mount.io_uring.slow 1800)
 include(rebalancing.cmake)
 include(replicated.cmake)
 # Whole nodes, with daemons, bricks and mounts, each test in namespaces of its own.
 if(TARGET voldfs_mgmt)
   voldfs_tests(managed_tests mount.managed 180 ${CMAKE_CURRENT_SOURCE_DIR}/mount/managed/*_test.cc MAIN lib/sandbox_main.cc)
-  by_dev_fuse(managed_tests "BrickLife*:BrickOnADisk*:Options*:WithoutManagement*" mount.managed.dev_fuse.slow 180)  # those that mount
+  over_io_uring(managed_tests "BrickLife*:BrickOnADisk*:Options*:WithoutManagement*" mount.managed.io_uring.slow 180)  # those that mount
   add_library(jumping_clock SHARED lib/jumping_clock.c)
   target_link_libraries(jumping_clock PRIVATE ${CMAKE_DL_LIBS})
   add_dependencies(managed_tests jumping_clock)
@@ -179,6 +180,9 @@ add_test(NAME bench.network COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_benc
 set_tests_properties(bench.network PROPERTIES LABELS bench TIMEOUT 180)
 add_test(NAME bench.replica COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_bench_replica.py ${CMAKE_BINARY_DIR})
 set_tests_properties(bench.replica PROPERTIES LABELS bench.slow TIMEOUT 600)
+# These run tools/bench, which empties the machine's caches before a cold row. tools/test announces that.
+set_property(TEST bench.rows bench.threads bench.given bench.profile bench.killed bench.network bench.replica
+  APPEND PROPERTY LABELS drops_caches)
 if(TARGET voldfs_mgmt)
   add_test(NAME manual COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_manual.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(manual PROPERTIES LABELS unit TIMEOUT 60)
@@ -230,10 +234,11 @@ endif()
 add_test(NAME workloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --build=${CMAKE_BINARY_DIR})
 add_test(NAME workloads.killed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --kill --build=${CMAKE_BINARY_DIR})
 add_test(NAME workloads.local.killed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --local --kill --build=${CMAKE_BINARY_DIR})
-add_test(NAME workloads.dev_fuse COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --local --options=io-uring=off --build=${CMAKE_BINARY_DIR})
+add_test(NAME workloads.io_uring COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --local --options=io-uring=on --build=${CMAKE_BINARY_DIR})
 add_test(NAME workloads.replicated COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --replica=3 --kill --build=${CMAKE_BINARY_DIR})
-set_tests_properties(workloads workloads.killed workloads.local.killed workloads.dev_fuse workloads.replicated
+set_tests_properties(workloads workloads.killed workloads.local.killed workloads.replicated
   PROPERTIES LABELS mount.slow TIMEOUT 1800)
+set_tests_properties(workloads.io_uring PROPERTIES LABELS mount.io_uring.slow TIMEOUT 1800 SKIP_RETURN_CODE 77)
 
 # Fuzzers: with libFuzzer each fuzzes for a while; without, the same entry point is fed the corpus and plain
 # mutations of it.

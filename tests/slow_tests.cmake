@@ -18,7 +18,7 @@ if(NOT "@VOLDFS_SANITIZE@" STREQUAL "")
     "LossPointsFault\\..*/(ExchangeOfDirectories|RenameDirectory).*_(OthersSettle|SessionEnds)After$")
 endif()
 
-# The second run of the mount tests, over /dev/fuse, is slow except where the transport can make a difference.
+# The second run of the mount tests, over io_uring, is slow except where the transport can make a difference.
 set(transport_matters
   # Each operation, and requests and replies of each size.
   "\\.(All|Content)/Parity\\..*Tcp$" "\\.Sizes\\." "/DirectIo(End)?\\..*/Tcp$" "\\.CopyRange\\."
@@ -27,12 +27,14 @@ set(transport_matters
   # The order of notifications and replies.
   "\\.NameRecall(Fault)?\\." "/TwoMounts\\..*/LocalAndTcp$" "/NeverOlder\\..*Tcp$" "/PageCoherence\\..*/Tcp$"
   "/Stress\\..*/DaemonLocalAndTcp$"
+  # The workers of the rings, and a kernel that offers FUSE over io_uring to a mount that cannot make rings.
+  "\\.WakeUps\\." "/NoIoUring\\."
   # The start and the end of a mount.
   "\\.(Mount(Command|Options)(Fault)?|MountEnding|(Stuck|Killed)ClientFault|StoppedMountFault|OldKernel|Passthrough)\\.")
 
 foreach(test ${discovered})
   set(is_slow FALSE)
-  if(test MATCHES "^mount_tests\\.dev_fuse\\.")
+  if(test MATCHES "^mount_tests\\.io_uring\\.")
     set(is_slow TRUE)
     foreach(pattern ${transport_matters})
       if(test MATCHES "${pattern}")

@@ -67,13 +67,18 @@ bool kernel_has_passthrough() {
   return (offered_fuse_flags() & kPassthrough) != 0;
 }
 
-bool kernel_has_fuse_over_io_uring() {
-  constexpr uint64_t kOverIoUring = uint64_t{1} << 41U;  // FUSE_OVER_IO_URING
+bool thread_can_use_fuse_rings() {
   cpu_set_t allowed;
   asked(::sched_getaffinity(0, sizeof allowed, &allowed), "sched_getaffinity");
   io_uring_params parameters{};
   const unique_fd ring(static_cast<int>(::syscall(SYS_io_uring_setup, 1, &parameters)));
-  return ring && CPU_COUNT(&allowed) == ::get_nprocs() && (offered_fuse_flags() & kOverIoUring) != 0;
+  return ring && ::syscall(SYS_io_uring_enter, ring.get(), 0, 0, 0, nullptr, 0) >= 0 &&
+         CPU_COUNT(&allowed) == ::get_nprocs();
+}
+
+bool kernel_has_fuse_over_io_uring() {
+  constexpr uint64_t kOverIoUring = uint64_t{1} << 41U;  // FUSE_OVER_IO_URING
+  return thread_can_use_fuse_rings() && (offered_fuse_flags() & kOverIoUring) != 0;
 }
 
 bool threads_can_wait_idle() {

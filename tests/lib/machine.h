@@ -11,7 +11,10 @@ bool kernel_is_at_least(int major, int minor);
 // Whether the kernel offers passthrough to a FUSE server. Needs root.
 bool kernel_has_passthrough();
 
-// Whether the kernel offers FUSE over io_uring, and this thread may make rings and run on every CPU. Needs root.
+// Whether this thread may make and enter rings, and run on every CPU.
+bool thread_can_use_fuse_rings();
+
+// Whether the kernel offers FUSE over io_uring, and this thread can use it. Needs root.
 bool kernel_has_fuse_over_io_uring();
 
 // Whether a thread can come back from SCHED_IDLE, and the kernel counts how long it has waited for a CPU.

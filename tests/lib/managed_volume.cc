@@ -6,6 +6,8 @@
 
 #include <cerrno>
 
+#include "tests/lib/fuse_transport.h"
+
 namespace voldfs::test {
 
 void ManagedVolume::SetUp() {
@@ -60,6 +62,7 @@ fs::path ManagedVolume::mount(const std::string& volume, const std::string& opti
   const Output mounted = try_mount(nodes_[0].address + ":/" + volume, where,
                                    access(volume, cache) + (options.empty() ? "" : "," + options));
   EXPECT_EQ(mounted.code, 0) << mounted;
+  if (mounted.code == 0) expect_fuse_transport(where, options);
   mounts_.push_back(where);
   return where;
 }

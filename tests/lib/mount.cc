@@ -33,6 +33,7 @@
 #include "dht/map/volume_map.h"
 #include "tests/lib/endless_rebalance.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/fuse_transport.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/machine.h"
 #include "tests/lib/programs.h"
@@ -132,14 +133,11 @@ uint64_t resident_kib(pid_t pid) {
 }
 
 std::string mount_options(const std::string& own) {
-  const char* const given = ::getenv("VOLDFS_TEST_MOUNT_OPTIONS");
-  if (!given) return own;
-  return own.empty() ? given : given + ("," + own);
+  const std::string common = common_mount_options();
+  return common + (common.empty() || own.empty() ? "" : ",") + own;
 }
 
-bool mounts_are_over_io_uring() {
-  return mount_options("").find("io-uring=off") == std::string::npos && kernel_has_fuse_over_io_uring();
-}
+bool mounts_are_over_io_uring() { return must_use_io_uring("") && kernel_has_fuse_over_io_uring(); }
 
 bool wait_until(int deadline_ms, const std::function<bool()>& condition) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(deadline_ms) * time_scale();
@@ -461,6 +459,7 @@ std::filesystem::path MountedVolume::start_mount(const std::string& options, con
   const auto is_ready = [&] { return is_fuse(mount.path) && contents(log).find("mount_begun") != std::string::npos; };
   if (!wait_until(kStartMs, [&] { return is_ready() || !mount.process->is_running(); }) || !mount.process->is_running())
     give_up_on(*mount.process, "the mount", logs());
+  expect_fuse_transport(mount.path, options);
   mounts_.push_back(std::move(mount));
   return mounts_.back().path;
 }

@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""The parts of tools/test on a toy project of ctest: samples, pardons, sanitizers' reports, and shards."""
+"""The parts of tools/test on a toy project of ctest: samples, transports, pardons, sanitizers' reports, and shards."""
 
+import contextlib
+import fcntl
+import io
 import os
 import signal
 import subprocess
@@ -33,7 +36,9 @@ class Toy(unittest.TestCase):
     def setUp(self):
         self.work = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch.object(suite, "compile_targets"))
-        self.enterContext(mock.patch.object(suite.fuse_uring, "switched"))
+        self.switch = self.work / "switch"
+        self.switch.write_text("N\n")
+        self.enterContext(mock.patch.object(suite.fuse_uring, "SWITCH", self.switch))
         (self.work / "toy").write_text(TOY)
         (self.work / "toy").chmod(0o755)
         self.suite = suite.Suite("toy", self.work)
@@ -43,7 +48,8 @@ class Toy(unittest.TestCase):
         (self.work / "runs").mkdir()
         (self.work / "CTestTestfile.cmake").write_text("".join(
             f'add_test({name} {self.work}/toy {name} "{when}" [=[{action.replace(";", " &&")}]=])\n'
-            f"set_tests_properties({name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT {1 if name == 'hangs' else 60})\n"
+            f"set_tests_properties({name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT {1 if name == 'hangs' else 60}\n"
+            f"  LABELS {name.partition('.')[0]})\n"
             for name, (when, action) in tests.items()))
         self.report = Report(4711)
 
@@ -78,6 +84,75 @@ class Selection(Toy):
         self.assertRegex(str(self.report), "(?s)LEFT OUT: 2 of 3 tests.*mount_tests.*Load the module.$")
         with self.assertRaisesRegex(Failed, "none of these"):
             run_selection(parse_arguments(["--target=mount_tests", f"--build={self.work}"]), self.report, lack)
+
+
+class Transports(Toy):
+    def watchers(self, *names, then="true"):
+        """Makes a project whose tests note what the kernel's switch is while they run."""
+        self.project(**{name: ("1", f"cp switch seen.{name}; {then}") for name in names})
+
+    def check(self, *options):
+        """Returns what the runner has printed."""
+        with contextlib.redirect_stdout(io.StringIO()) as said:
+            self.suite.check(self.report, list(options), False)
+        return said.getvalue()
+
+    def seen(self):
+        return {file.name.removeprefix("seen."): file.read_text().strip() for file in self.work.glob("seen.*")}
+
+    def test_switch_is_on_only_for_the_io_uring_tests_and_is_restored(self):
+        for before in "NY":
+            self.switch.write_text(f"{before}\n")
+            self.watchers("io_uring.a", "mount.b", "io_uring.c", "slow.d", "mount.e")
+            said = self.check("-LE", "slow", "-E", "c$", "--repeat", "until-fail:2")
+            self.assertEqual(self.seen(), {"io_uring.a": "Y", "mount.b": "N", "mount.e": "N"})
+            self.assertEqual(set(self.runs().values()), {2})
+            self.assertEqual(self.switch.read_text(), f"{before}\n")
+            self.assertEqual(said.count(f"echo {before} > {self.switch}"), 1)
+
+    def test_sample_with_both_transports(self):
+        self.watchers("mount.a", "io_uring.b", "mount.c", "io_uring.d")
+        self.check(*ctest.select(self.suite.tests()[2:], self.work))
+        self.assertEqual(self.seen(), {"mount.c": "N", "io_uring.d": "Y"})
+
+    def test_other_tests_leave_the_switch_alone(self):
+        self.watchers("io_uring.a", "mount.b", "drops_caches.c")
+        os.utime(self.switch, (0, 0))
+        self.assertNotIn("machine", self.check("-R", "mount"))
+        self.assertRegex(self.check("-R", "drops"), "caches of the whole machine.*drops_caches.c")
+        self.assertEqual(self.switch.stat().st_mtime, 0)
+
+    def test_kernel_without_the_switch(self):
+        self.switch.unlink()
+        self.project(**{"io_uring.a": ("1", "exit 77"), "mount.b": SOUND})
+        self.assertNotIn("machine", self.check())
+        self.assertIn("1 passed, 0 failed, 1 skipped", str(self.report))
+
+    def test_failures_of_both_runs_are_reported_and_can_be_run_again(self):
+        bad = ("n == 1", "wrong; end")
+        self.project(**{"mount.a": SOUND, "io_uring.b": bad, "mount.c": bad, "io_uring.d": SOUND})
+        with self.assertRaisesRegex(Failed, "2 test"):
+            self.check()
+        self.report = Report(1)
+        self.check("--rerun-failed")
+        self.assertEqual(self.runs(), {"mount.a": 1, "io_uring.b": 2, "mount.c": 2, "io_uring.d": 1})
+
+    def test_signal_restores_the_switch(self):
+        for number, usual in ((signal.SIGINT, signal.default_int_handler), (signal.SIGTERM, signal.SIG_DFL),
+                              (signal.SIGHUP, signal.SIG_DFL)):
+            self.addCleanup(signal.signal, number, signal.signal(number, usual))
+            self.watchers("io_uring.a", then=f"kill -{number:d} {os.getpid()}")
+            with self.assertRaises((KeyboardInterrupt, SystemExit)):
+                self.check()
+            self.assertEqual((self.seen(), self.switch.read_text()), ({"io_uring.a": "Y"}, "N\n"))
+            self.assertEqual(signal.getsignal(number), usual)
+
+    def test_another_run_is_locked_out_only_while_the_switch_is_changed(self):
+        with self.switch.open() as other:
+            with suite.fuse_uring.switched(True), self.assertRaises(BlockingIOError):
+                fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            with suite.fuse_uring.switched(False):
+                fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
 class Pardon(Toy):

@@ -1,5 +1,6 @@
 """Lists the tests of a build, and reads the results that ctest writes."""
 
+import itertools
 import json
 import re
 import subprocess
@@ -12,6 +13,10 @@ from xml.etree import ElementTree
 TESTS_FAILED = 8  # ctest's exit status when it has run to its end and tests have failed
 SKIP_REASON = re.compile(r": Skipped\n(.*)")
 FAILURE_LINE = re.compile(r"Test +#\d+: (\S+) \.*(?:\*\*\*(?!Skipped)|Subprocess aborted)")
+# ctest's options that select tests, without and with a value.
+FILTER_FLAGS = ("--rerun-failed", "-U", "--union")
+FILTER_OPTIONS = ("-R", "--tests-regex", "-E", "--exclude-regex", "-L", "--label-regex", "-LE", "--label-exclude",
+                  "-I", "--tests-information")
 
 
 class Failed(Exception):
@@ -25,9 +30,12 @@ class Test:
     command: list[str]
     properties: dict[str, Any]
 
+    def has_label(self, part: str) -> bool:
+        return any(part in label for label in self.properties.get("LABELS", []))
+
     @property
     def is_slow(self) -> bool:
-        return any("slow" in label for label in self.properties.get("LABELS", []))
+        return self.has_label("slow")
 
 
 @dataclass(frozen=True)
@@ -61,6 +69,19 @@ def select(tests: Iterable[Test], directory: Path) -> list[str]:
     file = directory / "selection.txt"
     file.write_text(",".join(["0", "0", "0", *(str(test.number) for test in tests)]) + "\n")
     return ["-I", str(file)]
+
+
+def split_filters(options: list[str]) -> tuple[list[str], list[str]]:
+    """Returns those of ctest's options that select tests, and the others."""
+    filters: list[str] = []
+    others: list[str] = []
+    words = iter(options)
+    for word in words:
+        if word in FILTER_OPTIONS:
+            filters += [word, *itertools.islice(words, 1)]
+        else:
+            (filters if word in FILTER_FLAGS else others).append(word)
+    return filters, others
 
 
 def read_failures(log: Path) -> list[Result]:

@@ -1,6 +1,5 @@
 """The tests of one build, on this machine or in a guest: builds them, and runs some of them with ctest."""
 
-import contextlib
 import os
 import shutil
 import subprocess
@@ -53,6 +52,10 @@ class Suite:
         return self.build / f"kernel-{self.kernel}" if self.kernel else self.build
 
     @property
+    def sanitizer_logs(self) -> Path:
+        return self.directory / "sanitizer-reports"
+
+    @property
     def tests_at_once(self) -> int:
         """Tests wait more than they compute, but not with the thread sanitizer. More at once would starve them."""
         if self.is_serial:
@@ -71,9 +74,9 @@ class Suite:
     def tests(self) -> list[Test]:
         return ctest.list_tests(self.directory)
 
-    def environment(self, sanitizer_logs: Path) -> dict[str, str]:
+    def environment(self) -> dict[str, str]:
         # A daemon's report must be seen even if its test passes, and even if the test then kills it.
-        own = f"abort_on_error=1:log_exe_name=1:log_path='{sanitizer_logs}/report'"
+        own = f"abort_on_error=1:log_exe_name=1:log_path='{self.sanitizer_logs}/report'"
         variables = {name: f"{os.environ.get(name, default)}:{own}" for name, default in SANITIZER_OPTIONS.items()}
         if self.daemons:
             variables["VOLDFS_TEST_DAEMONS"] = str(SOURCE / "build" / self.daemons / "bin")
@@ -94,27 +97,60 @@ class Suite:
 
     def run(self, options: list[str], results: list[Result]) -> None:
         """Appends to `results`. Raises Failed for a sanitizer's report, or if ctest has not run to its end."""
-        junit, sanitizer_logs = self.directory / "results.xml", self.directory / "sanitizer-reports"
-        output = self.directory / "ctest.log"
-        for old in (junit, *self.directory.glob(f"{output.name}*")):
-            old.unlink(missing_ok=True)
-        if sanitizer_logs.exists():
-            shutil.rmtree(sanitizer_logs)
-        sanitizer_logs.mkdir()
-        sanitizer_logs.chmod(0o1777)  # tests act as other users
+        if self.sanitizer_logs.exists():
+            shutil.rmtree(self.sanitizer_logs)
+        self.sanitizer_logs.mkdir()
+        self.sanitizer_logs.chmod(0o1777)  # tests act as other users
+        try:
+            if self.kernel:
+                self.run_ctest(options, results)
+            else:
+                self.run_by_transport(options, results)
+        finally:
+            logs = sorted(self.sanitizer_logs.iterdir())
+            for log in logs:
+                print(f"--- {log.name}\n{log.read_text(errors='replace')}")
+        if logs:
+            raise Failed(f"sanitizers have reported on {len(logs)} process(es); see {self.sanitizer_logs}")
+
+    def run_by_transport(self, options: list[str], results: list[Result]) -> None:
+        """The kernel's switch for FUSE over io_uring holds for the whole machine. So the tests that need it on run
+        apart from the others, and after them."""
+        filters, other_options = ctest.split_filters(options)
+        selected = ctest.list_tests(self.directory, *filters)
+        if dropping := [test.name for test in selected if test.has_label("drops_caches")]:
+            print(f"These tests empty the caches of the whole machine (vm.drop_caches): {', '.join(dropping)}")
+        over_io_uring = {test.name for test in selected if test.has_label("io_uring")}
+        others = {test.name for test in selected} - over_io_uring
+        if not (over_io_uring and others):
+            with fuse_uring.switched(bool(over_io_uring)):
+                self.run_ctest(options, results)
+            return
+        tests = self.tests()
+        failed_log = self.directory / "Testing/Temporary/LastTestsFailed.log"
+        failures = ""
+        for is_on, names in ((False, others), (True, over_io_uring)):
+            failed_log.unlink(missing_ok=True)
+            selection = ctest.select((test for test in tests if test.name in names), self.directory)
+            with fuse_uring.switched(is_on):
+                self.run_ctest(selection + other_options, results, prefix="io_uring-" * is_on)
+            failures += failed_log.read_text() if failed_log.exists() else ""
+        if failures:
+            failed_log.write_text(failures)  # --rerun-failed finds those of both runs
+
+    def run_ctest(self, options: list[str], results: list[Result], prefix: str = "") -> None:
+        """`prefix` begins the names of the files that ctest writes."""
+        junit, output = self.directory / f"{prefix}results.xml", self.directory / f"{prefix}ctest.log"
+        for old in (*self.directory.glob(f"*{junit.name}"), *self.directory.glob(f"*{output.name}*")):
+            old.unlink()
         words = [*self.command(), "--test-dir", self.directory, "--output-on-failure", "--no-tests=error",
                  "--output-junit", junit, "--output-log", output, "--test-output-size-failed", str(OUTPUT_KEPT_BYTES),
                  *options]
         try:
-            with contextlib.nullcontext() if self.kernel else fuse_uring.switched(True):
-                status = subprocess.run(words, env=self.environment(sanitizer_logs)).returncode
+            status = subprocess.run(words, env=self.environment()).returncode
         finally:
             found = ctest.read_results(junit) if junit.exists() else ctest.read_failures(output)
             results += found
-        if logs := sorted(sanitizer_logs.iterdir()):
-            for log in logs:
-                print(f"--- {log.name}\n{log.read_text(errors='replace')}")
-            raise Failed(f"sanitizers have reported on {len(logs)} process(es); see {sanitizer_logs}")
         if status != (ctest.TESTS_FAILED if any(result.status == "failed" for result in found) else 0):
             raise Failed(f"the tests have ended with status {status}")
 
