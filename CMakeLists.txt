@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(voldfs VERSION 0.4.0 LANGUAGES C CXX DESCRIPTION "A distributed file system without a metadata server")
+project(voldfs VERSION 0.5.0 LANGUAGES C CXX DESCRIPTION "A distributed file system without a metadata server")
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/tools/cmake)
 include(Options)       # how everything is compiled
