@@ -47,15 +47,15 @@ def at_once(*calls):
 class Claim:
     """Only names the claim. `fields` replace the usual ones in all its calls, and a call's own replace those."""
 
-    def __init__(self, site, name=None, **fields):
-        self.site, self.volume_name = site, f"pvc-{next(numbers)}"
+    def __init__(self, site, name=None, volume_name=None, **fields):
+        self.site, self.volume_name = site, volume_name or f"pvc-{next(numbers)}"
         self.name = name or self.volume_name
         self.directory = site.root / "claims" / self.name
         self.fields = {"name": self.name, "volume_id": f"{site.volume_id}/claims/{self.name}", **sized(GIB),
                        "volume_capability": capability(), **fields}
         digest = hashlib.sha256(self.volume_name.encode()).hexdigest()
         self.staging = site.kubelet / f"plugins/kubernetes.io/csi/voldfs/{digest}/globalmount"
-        self.staging.mkdir(parents=True)
+        self.staging.mkdir(parents=True, exist_ok=True)
         self.pods = set()
         site.claims.append(self)
 

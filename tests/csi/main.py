@@ -1,7 +1,9 @@
-"""Runs each function test_* of the files check_*.py. The tests of a file share a site until one of them fails."""
+"""Runs each function test_* of the files check_*.py. The tests of a file share a site until one of them fails.
+A file that needs another site than the usual one defines make_site(work, build)."""
 
 import argparse
 import importlib
+import inspect
 import multiprocessing
 import os
 import re
@@ -37,7 +39,7 @@ def run_in_turn(tests, build, work):
     """Notes each test that has passed in the file `passed`, and stops at the first that fails."""
     signal.signal(signal.SIGALRM, time_out)
     try:
-        site = Site(work, build)
+        site = getattr(inspect.getmodule(tests[0][1]), "make_site", Site)(work, build)
         for name, test in tests:
             begun = time.monotonic()
             signal.alarm(TEST_LIMIT_S)

@@ -1,13 +1,15 @@
 #!/usr/bin/python3 -B
-"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated|quotas-quarantine|snapshots]
+"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated|quotas-quarantine|snapshots|quotas-claim]
 
 Opens what a release has stored, with the programs of BUILD. ARCHIVE holds an ext4 image with all files of a stopped
 cluster: bricks, maps, management logs, a mount's map cache, a backup, and what the release has shown of them. It is an
 image because replicas know their files by inode.
 
-With --record, BUILD is that of a release, and ARCHIVE is written. The archive of a release never changes afterwards."""
+With --record, BUILD is that of a release, and ARCHIVE is written. The archive of a release never changes afterwards.
+The kind quotas-claim needs voldcsi in that build. tests/csi/check_released.py opens its claim with the driver."""
 
 import argparse
+import importlib
 import json
 import os
 import random
@@ -19,13 +21,14 @@ import tempfile
 import uuid
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+TESTS = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(TESTS))
 from harness import sandbox  # noqa: E402
 from harness.builds import Build  # noqa: E402
 from harness.checks import eventually, expect, run  # noqa: E402
 from harness.cluster import VOLUME, Cluster, terminate  # noqa: E402
 from harness.mounts import Mount  # noqa: E402
-from upgrade import growth, logs, quotas, rebalance, replication, snapshots, tree  # noqa: E402
+from upgrade import growth, logs, nested_quotas, quotas, rebalance, replication, snapshots, tree  # noqa: E402
 
 WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
 RECORD = WORK / "record.json"
@@ -33,7 +36,8 @@ OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
 # A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
 LOG_GIVEN_UP = re.compile(r" (log_lost|cluster_begun_anew|goes_on_\w+|identity_taken_from_copy|secret_mended) ")
 CLONE_NEWUTS = 0x04000000
-ONE_SET = ("replicated", "quotas-quarantine", "snapshots")
+WITH_SNAPSHOTS = ("snapshots", "quotas-claim")
+ONE_SET = ("replicated", "quotas-quarantine", *WITH_SNAPSHOTS)
 SCHEDULE = "2x52w"
 SOUND, ROTTEN = b"sound " * 2048, b"rotten" * 2048  # whole blocks, by which a restarted replica counts
 
@@ -44,7 +48,8 @@ class Compressible(random.Random):
 
 
 def options_of(kind):
-    return OPTIONS | ({"features.snapshots": "on", "snapshot.keep": SCHEDULE} if kind == "snapshots" else {})
+    return (OPTIONS | ({"features.snapshots": "on", "snapshot.keep": SCHEDULE} if kind in WITH_SNAPSHOTS else {})
+            | ({"csi.claims-directory": "/claims"} if kind == "quotas-claim" else {}))
 
 
 def mount_image(image):
@@ -124,6 +129,29 @@ def expect_snapshots(cluster, build, stored, scratch):
     cluster.first.ctl("snapshot", "delete", snapshots.NAME)
 
 
+def fill_claim(cluster, build, mount, scratch):
+    """Only this step needs gRPC, so it imports the driver's tests late."""
+    os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+    sys.path += [str(TESTS / "csi"), str(TESTS.parent / "tools")]
+    cluster.first.ctl("volume", "set", VOLUME, "csi.claims-directory", "/claims")
+    (scratch / "node").mkdir()
+    return importlib.import_module("released").record(scratch / "node", build, cluster, mount.path)
+
+
+def ctimes(root):
+    return {name: path.lstat().st_ctime_ns for name, path in tree.entries(root)}
+
+
+def servers_keys(cluster):
+    return [(brick / ".voldfs/servers-key").read_text() for brick in bricks_of(cluster)]
+
+
+def expect_ctimes(cluster, mount, stored):
+    """The last replica is the primary. It has the former primary's ctimes only in its table."""
+    expect("whether the last replica's own ctimes differ", ctimes(cluster.nodes[-1].brick / "tree") != stored, True)
+    expect("the stored ctimes", ctimes(mount.path / "tree"), stored)
+
+
 def record(build, archive, scratch, kind):
     become_another_machine(scratch)
     run("mkfs.ext4", "-q", "-b", "4096", "-I", "256", "-N", "8192", "-J", "size=4", scratch / "image", "1G")
@@ -132,6 +160,8 @@ def record(build, archive, scratch, kind):
     cluster.is_one_set = kind in ONE_SET
     cluster.join()
     cluster.create_volume(OPTIONS)
+    if kind == "quotas-claim":  # so that the replica that falls behind has made none of the ctimes
+        replication.make_primary(cluster, cluster.first)
     mount = Mount(WORK, cluster, build, "tcp")
     tree.make(mount.path / "tree", Compressible(1))
     if kind == "rebalanced":
@@ -142,7 +172,11 @@ def record(build, archive, scratch, kind):
     if kind == "quotas-quarantine":
         quotas.set_up(cluster, mount.path)
         quarantine = fill_quarantine(cluster, mount)
-    snapshot = fill_snapshots(cluster, mount) if kind == "snapshots" else None
+    more = {}
+    if kind == "quotas-claim":
+        nested_quotas.set_up(cluster, mount.path)
+        more["claim"] = fill_claim(cluster, build, mount, scratch)
+    snapshot = fill_snapshots(cluster, mount) if kind in WITH_SNAPSHOTS else None
     cluster.expect_options(options_of(kind))
     cluster.await_agreement()
     cluster.first.ctl("backup", WORK / "backup.json")
@@ -155,8 +189,10 @@ def record(build, archive, scratch, kind):
         (mount.path / f"tree/late{number}").write_text(f"written last, {number}")
     (mount.path / "tree/sparse0").unlink()
     os.chmod(mount.path / "tree/large", 0o600)
+    if kind == "quotas-claim":
+        more |= {"ctimes": ctimes(mount.path / "tree"), "servers_keys": servers_keys(cluster)}
     RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, "quarantine": quarantine, "snapshot": snapshot,
-                                  **look(mount)}))
+                                  **more, **look(mount)}))
     mount.unmount()
     for brick in running:
         terminate(int((brick / ".voldfs/lock").read_text()))
@@ -179,7 +215,8 @@ def is_part(old, new):
     return old == new
 
 
-def check(build, archive, scratch):
+def start(build, archive, scratch):
+    """Returns the running cluster, and what the release has shown of it."""
     run("tar", "--extract", f"--file={archive}", f"--directory={scratch}")
     mount_image(scratch / "image")
     stored = json.loads(RECORD.read_text())
@@ -190,15 +227,24 @@ def check(build, archive, scratch):
     expect(f"whether the volumes are as stored:\n{stored['volumes']}\n{volumes}\n", is_part(stored["volumes"], volumes),
            True)
     cluster.await_bricks()
+    return cluster, stored
+
+
+def check(build, archive, scratch):
+    cluster, stored = start(build, archive, scratch)
     if cluster.is_one_set:  # the replica that was behind serves the files
         replication.make_primary(cluster, cluster.nodes[-1])
     if stored["kind"] == "quotas-quarantine":
         quotas.expect_figures(cluster)
+    if stored["kind"] == "quotas-claim":
+        nested_quotas.expect_figures(cluster)
 
     stop_management(cluster)  # so that the mount goes by its stored map
     mount = Mount(WORK, cluster, build, "tcp")
     for what, found in look(mount).items():
         expect(f"the stored {what}", found, stored[what])
+    if "ctimes" in stored:
+        expect_ctimes(cluster, mount, stored["ctimes"])
     tree.change(mount.path / "tree")
     changed = look(mount)
     mount.unmount()
@@ -215,7 +261,11 @@ def check(build, archive, scratch):
         quotas.expect_enforced(cluster, mount.path)
         quotas.upgrade(cluster, mount.path)
         expect_quarantine(cluster, mount, stored["quarantine"], scratch)
-    if stored["kind"] == "snapshots":
+    if stored["kind"] == "quotas-claim":
+        nested_quotas.expect_enforced(cluster, mount.path)
+        snapshots.take(cluster, "with-the-stored-key")  # the other servers' bricks refuse this without the key
+        expect("the servers' keys", servers_keys(cluster), stored["servers_keys"])
+    if stored["kind"] in WITH_SNAPSHOTS:
         expect_snapshots(cluster, build, stored["snapshot"], scratch)
     mount.unmount()
     if cluster.is_one_set:

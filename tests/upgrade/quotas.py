@@ -35,16 +35,21 @@ def expect_figures(cluster: Cluster) -> None:
     eventually(exact)
 
 
-def expect_enforced(cluster: Cluster, mount: Path) -> None:
-    expect_figures(cluster)
+def expect_write_refused(file: Path, limit_bytes: int) -> None:
+    """Writes twice the limit to a new file, and removes it."""
     try:
-        run("dd", "if=/dev/zero", f"of={mount}/limited/large", f"bs={LIMIT_BYTES}", "count=2", "conv=fsync")
+        run("dd", "if=/dev/zero", f"of={file}", f"bs={limit_bytes}", "count=2", "conv=fsync")
         outcome = "it has succeeded"
     except Failed as error:
         outcome = str(error)
     if "Disk quota exceeded" not in outcome:
         raise Failed(f"a write beyond the quota: {outcome}")
-    (mount / "limited/large").unlink()
+    file.unlink()
+
+
+def expect_enforced(cluster: Cluster, mount: Path) -> None:
+    expect_figures(cluster)
+    expect_write_refused(mount / "limited/large", LIMIT_BYTES)
     expect_figures(cluster)
 
 

@@ -11,8 +11,8 @@ from upgrade import tree
 NAME = "updated"
 
 
-def take(cluster: Cluster) -> None:
-    eventually(lambda: cluster.first.ctl("snapshot", "create", NAME, VOLUME, "no-timestamp"))
+def take(cluster: Cluster, name: str = NAME) -> None:
+    eventually(lambda: cluster.first.ctl("snapshot", "create", name, VOLUME, "no-timestamp"))
 
 
 def change(root: Path) -> None:
@@ -41,11 +41,11 @@ def describe(root: Path) -> tree.Snapshot:
     return tree.snapshot(root) | tree.identities(root)
 
 
-def content(cluster: Cluster, build: Build, work: Path) -> tree.Snapshot:
+def content(cluster: Cluster, build: Build, work: Path, name: str = NAME, below: str = "tree") -> tree.Snapshot:
     """By a mount of the snapshot, because `.snaps` has other inode numbers and no set-id bits."""
     (top := work / "snapshot").mkdir(exist_ok=True)
     run(build.bin / "mount.voldfs", f"{cluster.first.address}:/{VOLUME}", top, "-o",
-        f"snapshot={NAME},secret={cluster.secret},map-cache={top}.maps,log-file={top}.log")
-    found = describe(top / "tree")
+        f"snapshot={name},secret={cluster.secret},map-cache={top}.maps,log-file={top}.log")
+    found = describe(top / below)
     eventually(lambda: run("umount", top))
     return found
