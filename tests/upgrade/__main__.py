@@ -17,7 +17,7 @@ from harness import builds, sandbox
 from harness.checks import Failed
 from upgrade import logs, scenario
 
-RELEASES = ("47598b0", "e75e22b1", "cf2f0b76")
+RELEASES = ("47598b0", "e75e22b1", "cf2f0b76", "2e808a5a")
 SOURCE = Path(__file__).resolve().parents[2]
 
 

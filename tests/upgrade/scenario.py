@@ -11,13 +11,15 @@ from harness.builds import Build
 from harness.checks import eventually, expect
 from harness.cluster import DONE, VOLUME, Cluster, Node, terminate
 from harness.mounts import Mount
-from upgrade import (access, coherence, growth, interfaces, logs, outdated, quotas, rebalance, replication, snapshots,
-                     tree)
+from upgrade import (access, coherence, growth, interfaces, logs, nested_quotas, outdated, quotas, rebalance,
+                     replication, snapshots, tree)
+from upgrade.history import History
 from upgrade.workload import Workload
 
 OPTIONS = {"brick.min-free": "0", "client.brick-down-timeout": "600", "client.on-brick-down": "wait",
            "user.owner": "the old release"}
 TRANSPORTS = ("auto", "tcp")
+QUOTAS_SINCE, SNAPSHOTS_AND_NESTING_SINCE = (0, 3, 0), (0, 4, 0)
 
 
 class Scenario:
@@ -74,6 +76,7 @@ class Scenario:
             self.cluster.join()
             self.cluster.create_volume(self.options)
             self.cluster.expect_options(self.options)
+        self.before_first_mount()
         with self.step("old mounts start the workload and write a tree") as notes:
             self.add_mounts(self.old)
             tree.make(self.reference, random.Random(self.seed))
@@ -87,6 +90,9 @@ class Scenario:
             first.ctl("backup", self.backup)
             self.voldctl_keys = self.exercise_voldctl(first, self.old)
             self.daemon_keys = interfaces.of_daemons(first, self.mounts[0])
+
+    def before_first_mount(self) -> None:
+        pass
 
     def add_mounts(self, build: Build) -> None:
         for transport in TRANSPORTS:
@@ -315,9 +321,11 @@ class Scenario:
     def finish(self) -> None:
         with self.step("voldcheck finds the bricks sound, and their replicas equal"):
             self.stop_volume()
-            checks.run(self.new.bin / "voldcheck", "--compare", *self.all_bricks())
-        with self.step("the old voldbrick refuses a brick with a snapshot"):
-            snapshots.expect_brick_refused(self.cluster.first.brick, self.old)
+            has_replicas = self.cluster.is_one_set or self.cluster.copies > 1
+            checks.run(self.new.bin / "voldcheck", *["--compare"] * has_replicas, *self.all_bricks())
+        if self.old.version < SNAPSHOTS_AND_NESTING_SINCE:
+            with self.step("the old voldbrick refuses a brick with a snapshot"):
+                snapshots.expect_brick_refused(self.cluster.first.brick, self.old)
         with self.step("no daemon and no mount has logged an error"):
             logs.expect_none(self.work, logs.ERROR_LINE)
 
@@ -330,17 +338,18 @@ class ReplicatedScenario(Scenario):
     """The same update of a volume with one set of three replicas, in which old and new replicas lead each other."""
 
     @property
-    def has_quotas(self) -> bool:
-        return self.old.version >= (0, 3, 0)
+    def has_flat_quotas(self) -> bool:
+        """Whether the scenario sets a quota that does not nest, which only 0.3.0 does."""
+        return QUOTAS_SINCE <= self.old.version < SNAPSHOTS_AND_NESTING_SINCE
 
     def play(self) -> None:
         self.cluster.is_one_set = True
         self.set_up_release()
-        if self.has_quotas:
+        if self.has_flat_quotas:
             with self.step("the old programs set a quota"):
                 quotas.set_up(self.cluster, self.mounts[0].path)
         self.update_servers()
-        if self.has_quotas:
+        if self.has_flat_quotas:
             with self.step("doctor's command makes the quota nest, under old mounts"):
                 quotas.upgrade(self.cluster, self.mounts[0].path)
         self.workload.checkpoint(last=True)
@@ -349,7 +358,7 @@ class ReplicatedScenario(Scenario):
         self.finish()
 
     def before_brick_update(self, node: Node) -> None:
-        if self.has_quotas and node is self.cluster.nodes[-1]:
+        if self.has_flat_quotas and node is self.cluster.nodes[-1]:
             with self.step("beside an old brick, quotas do not upgrade, and `enable` gives the old rules"):
                 quotas.expect_old_rules_to_stay(self.cluster)
         eventually(lambda: self.cluster.first.ctl("volume", "ok-to-stop", node.address))
@@ -358,14 +367,90 @@ class ReplicatedScenario(Scenario):
         with self.step("each replica is the primary for a while") as notes:
             for node in reversed(self.cluster.nodes):  # ends with the first that is updated
                 replication.make_primary(self.cluster, node)
-                for mount in (self.mounts[0], self.mounts[-1]) * self.has_quotas:
-                    quotas.expect_enforced(self.cluster, mount.path)
+                self.check_primary(node)
                 notes.append(f"{self.workload.checkpoint()} rounds")
         super().check_stage(updated)
+
+    def check_primary(self, node: Node) -> None:
+        for mount in (self.mounts[0], self.mounts[-1]) * self.has_flat_quotas:
+            quotas.expect_enforced(self.cluster, mount.path)
 
     def all_bricks(self) -> list[Path]:
         return [node.brick for node in self.cluster.nodes]
 
 
+class SnapshotScenario(Scenario):
+    """The update of a volume on which the old programs already have snapshots and nested quotas."""
+
+    def __init__(self, old: Build, new: Build, work: Path, seed: int) -> None:
+        super().__init__(old, new, work, seed)
+        self.history = History(self.cluster, work, seed)
+
+    def play(self) -> None:
+        self.set_up_release()
+        with self.step("the old programs set nested quotas, and take two snapshots under the workload"):
+            nested_quotas.set_up(self.cluster, self.mounts[0].path)
+            self.history.begin(self.mounts[0])
+            for name, mount in zip(("first", "second"), self.mounts):
+                self.history.take(name, self.cluster.first, mount)
+        self.update_servers()
+        if self.cluster.is_grown:
+            with self.step("the grown volume is rebalanced under the workload") as notes:
+                notes.append(f"{rebalance.rebalance(self.cluster)} files moved")
+            self.verify_features("after the rebalance")
+        self.workload.checkpoint(last=True)
+        self.update_mounts()
+        self.verify_features("with only new programs")
+        with self.step("the new voldctl restores a directory from the old programs' first snapshot"):
+            self.history.restore_oldest(self.new, self.mounts[0])
+        self.finish()
+
+    def before_first_mount(self) -> None:
+        with self.step("the old programs turn snapshots on, which files that are open by passthrough would prevent"):
+            snapshots.take(self.cluster)
+            self.cluster.first.ctl("snapshot", "delete", snapshots.NAME, statuses=DONE)
+            self.options["features.snapshots"] = "on"
+            self.cluster.expect_options(self.options)
+
+    def check_stage(self, updated: int) -> None:
+        stage = f"{updated} of {len(self.cluster.nodes)} bricks new"
+        # The first node is updated first, and the last one last.
+        for number, (node, mount) in enumerate(((self.cluster.first, self.mounts[1]),
+                                                (self.cluster.nodes[-1], self.mounts[-1]))):
+            with self.step(f"{stage}: the {node.build.age} voldctl takes a snapshot, and {mount} changes files"):
+                self.history.take(f"stage{updated}-{number}", node, mount)
+        self.verify_features(stage)
+        with self.step(f"{stage}: the two snapshots before the newest are deleted"):
+            for name in list(self.history.of_top)[-3:-1]:
+                self.history.delete(name, self.cluster.nodes[1])
+        self.verify_features(stage)
+        super().check_stage(updated)
+
+    def verify_features(self, when: str) -> None:
+        with self.step(f"{when}: each snapshot is unchanged, and the nested quotas are exact and enforced") as notes:
+            for mount in (self.mounts[0], self.mounts[-1]):
+                self.history.verify(mount)
+                nested_quotas.expect_enforced(self.cluster, mount.path)
+            notes.append(", ".join(self.history.of_top))
+
+    def all_bricks(self) -> list[Path]:
+        return [node.brick for node in self.cluster.nodes] + [self.cluster.added_brick] * self.cluster.is_grown
+
+
+class ReplicatedSnapshotScenario(SnapshotScenario, ReplicatedScenario):
+    """The same on one set of three replicas. Each replica serves the snapshots and enforces the quotas in turn."""
+
+    def play(self) -> None:
+        self.cluster.is_one_set = True
+        super().play()
+
+    def check_primary(self, node: Node) -> None:
+        self.verify_features(f"with {node.name} as the primary")
+
+
 def of_release(old: Build) -> list[type[Scenario]]:
-    return [Scenario] if old.is_first_release else [Scenario, ReplicatedScenario]
+    if old.is_first_release:
+        return [Scenario]
+    if old.version < SNAPSHOTS_AND_NESTING_SINCE:
+        return [Scenario, ReplicatedScenario]
+    return [Scenario, ReplicatedScenario, SnapshotScenario, ReplicatedSnapshotScenario]

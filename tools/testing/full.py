@@ -47,7 +47,7 @@ PLAN: tuple[Command | Tests, ...] = (
     Command(105, "the linters", "tools/lint --batched"),
     Tests(230, Suite("release", RELEASE), "full"),
     Command(17, "the tests without privileges", "setpriv --bounding-set=-sys_admin,-dac_read_search tools/test"),
-    Command(50, "the updates from all releases", "tools/upgrade-check"),
+    Command(68, "the updates from all releases", "tools/upgrade-check"),
     Tests(52, Suite("asan", BUILDS / "asan"), "full-asan"),
     Tests(60, Suite("tsan", BUILDS / "tsan", ("unit_tests", "cluster_tests")), "full-tsan"),
     Tests(65, Suite("release", RELEASE, daemons="tsan"), "full-daemons"),
@@ -65,7 +65,7 @@ PLAN: tuple[Command | Tests, ...] = (
     Command(3, "the .rpm", f'{BOOT_CHECK} --suite=trixie --package="$(echo build/dist/*.x86_64.rpm)"'),
     Command(3, "the tarball", f'{BOOT_CHECK} --suite=trixie --package="$(echo build/dist/*-amd64.tar.gz)"'),
     *(Command(3, f"the .deb after that of {release}", f"{BOOT_CHECK} --package={DEB} --from={release}")
-      for release in ("47598b0", "e75e22b1", "cf2f0b76")),
+      for release in ("47598b0", "e75e22b1", "cf2f0b76", "2e808a5a")),
     Command(3, "the container image", f"tools/fresh-check --container={DEB}"),
     Command(12, "the CSI driver, and pods under Kubernetes",
             "tools/csi/build && tests/csi/run build/release && tests/kubernetes/run build/release"),
