@@ -14,6 +14,7 @@ import json
 import os
 import random
 import re
+import select
 import signal
 import socket
 import sys
@@ -25,7 +26,7 @@ TESTS = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(TESTS))
 from harness import sandbox  # noqa: E402
 from harness.builds import Build  # noqa: E402
-from harness.checks import eventually, expect, run  # noqa: E402
+from harness.checks import WAIT_S, Failed, eventually, expect, run  # noqa: E402
 from harness.cluster import VOLUME, Cluster, terminate  # noqa: E402
 from harness.mounts import Mount  # noqa: E402
 from upgrade import growth, logs, nested_quotas, quotas, rebalance, replication, snapshots, tree  # noqa: E402
@@ -127,6 +128,9 @@ def expect_snapshots(cluster, build, stored, scratch):
     found = json.loads(json.dumps(snapshots.content(cluster, build, scratch)))
     expect("the stored snapshot", found, stored)
     cluster.first.ctl("snapshot", "delete", snapshots.NAME)
+    # Its layer is the first. The replicas would differ if they were killed while they remove it.
+    eventually(lambda: expect("the bricks that still have the deleted snapshot's layer",
+                              [brick for brick in bricks_of(cluster) if (brick / ".voldfs/past/1").exists()], []))
 
 
 def fill_claim(cluster, build, mount, scratch):
@@ -215,6 +219,37 @@ def is_part(old, new):
     return old == new
 
 
+def kill_and_check(cluster, build):
+    """Returns the errors that voldcheck finds."""
+    if cluster.is_one_set:
+        replication.await_health(cluster)
+    stop_management(cluster)
+    processes = [os.pidfd_open(int((brick / ".voldfs/lock").read_text())) for brick in bricks_of(cluster)]
+    for process in processes:  # at once, or the last replicas would go on without the first
+        signal.pidfd_send_signal(process, signal.SIGKILL)
+    for process in processes:
+        expect("whether a killed brick has ended", bool(select.select([process], [], [], WAIT_S)[0]), True)
+        os.close(process)
+    command = (build.bin / "voldcheck", *["--compare"] * cluster.is_one_set, *bricks_of(cluster))
+    errors = [line for line in run(*command, statuses=(0, 1)).splitlines() if line.startswith("error ")]
+    if not errors:
+        run(*command)  # fails if it complains of something else
+    return errors
+
+
+def expect_sound_bricks(cluster, build):
+    errors = kill_and_check(cluster, build)
+    # The kill can come when only some replicas have stored the cursor of the search for orphans. The next start must
+    # end that difference.
+    if errors and all(line.endswith(" in: trusted.voldfs.orphans") for line in errors):
+        for node in cluster.nodes:
+            node.start(build)
+        cluster.await_agreement()
+        errors = kill_and_check(cluster, build)
+    if errors:
+        raise Failed("\n".join(["voldcheck finds:", *errors]))
+
+
 def start(build, archive, scratch):
     """Returns the running cluster, and what the release has shown of it."""
     run("tar", "--extract", f"--file={archive}", f"--directory={scratch}")
@@ -268,12 +303,7 @@ def check(build, archive, scratch):
     if stored["kind"] in WITH_SNAPSHOTS:
         expect_snapshots(cluster, build, stored["snapshot"], scratch)
     mount.unmount()
-    if cluster.is_one_set:
-        replication.await_health(cluster)
-    stop_management(cluster)
-    for brick in bricks_of(cluster):  # at once, or the last replicas would go on without the first
-        os.kill(int((brick / ".voldfs/lock").read_text()), signal.SIGKILL)
-    eventually(lambda: run(build.bin / "voldcheck", *["--compare"] * cluster.is_one_set, *bricks_of(cluster)))
+    expect_sound_bricks(cluster, build)
     logs.expect_none(WORK, logs.ERROR_LINE)
     logs.expect_none(WORK, LOG_GIVEN_UP)
 
