@@ -274,7 +274,7 @@ Result<void> Control::await_answer(const Connection& connection) {
       if (stopping_) return fail(ECANCELED);
     }
     pollfd ready[2] = {{connection.fd(), POLLIN, 0}, {wake_.get(), POLLIN, 0}};
-    ::poll(ready, 2, static_cast<int>(until - now));
+    if (::poll(ready, 2, static_cast<int>(std::min(until - now, kStuckMs))) == 0) suspect_path();
     if (ready[0].revents != 0) return {};
     eventfd_t ignored;
     if (ready[1].revents != 0) ::eventfd_read(wake_.get(), &ignored);

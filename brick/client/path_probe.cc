@@ -25,9 +25,7 @@ std::optional<BrickAddress> endpoint_of(const BrickAddress& brick, const Id& rep
   return brick.of_replica(static_cast<size_t>(found - brick.replicas.begin()));
 }
 
-}  // namespace
-
-Result<bool> passes_large_frames(const std::function<Result<std::unique_ptr<Connection>>()>& open) {
+Result<bool> passes_echo(const OpenConnection& open) {
   const auto opened = open();
   if (!opened) return fail(opened.error());
   Connection& connection = **opened;
@@ -48,6 +46,14 @@ Result<bool> passes_large_frames(const std::function<Result<std::unique_ptr<Conn
   const auto received = connection.receive(reply, {});
   if (received) return true;
   return is_late && received.error().code == EAGAIN ? Result<bool>(false) : fail(received.error());
+}
+
+}  // namespace
+
+// A full queue drops large frames first, so one lost echo proves too little.
+Result<bool> passes_large_frames(const OpenConnection& open) {
+  const auto first = passes_echo(open);
+  return first == false ? passes_echo(open) : first;
 }
 
 void PathProbe::move_to(BrickAddress address) {
@@ -113,8 +119,7 @@ void PathProbe::note(const Id& replica, const BrickAddress& endpoint, const Resu
   if (path == paths_.end()) return;  // the map has changed
   const bool was_suspect = path->second == State::kSuspect;
   if (has_passed == false) {
-    path->second = State::kLosesFrames;
-    if (!was_suspect) return;
+    if (std::exchange(path->second, State::kLosesFrames) == State::kLosesFrames) return;
     spdlog::warn("large_frames_lost ordinal={} at={} reason=\"small packets arrive, but large ones do not; check the MTU\"",
                  address_.ordinal, endpoint_text(endpoint.host, endpoint.port));
     for (const ReplicaAddress& other : address_.replicas)

@@ -12,10 +12,13 @@
 
 namespace voldfs::client {
 
+using OpenConnection = std::function<Result<std::unique_ptr<Connection>>()>;
+
 // Tests whether large frames pass in both directions on the connections that `open` makes, which must be of the kind
-// kAsk. It returns false only if a later handshake has overtaken the echo, so a busy link or brick is not taken for a
-// broken path. A brick that is too old for the test passes it. An error means that small frames do not pass either.
-Result<bool> passes_large_frames(const std::function<Result<std::unique_ptr<Connection>>()>& open);
+// kAsk. It returns false only if a later handshake has overtaken the echo twice in a row, so that a busy link or brick
+// is not taken for a broken path. A brick that is too old for the test passes it. An error means that small frames do
+// not pass either.
+Result<bool> passes_large_frames(const OpenConnection& open);
 
 // Tests the network paths from a client to one brick or replica set, and keeps testing those that are broken
 // (docs/design/views.md). Its thread starts with the first test. A replica is named by its id in the map, and a plain

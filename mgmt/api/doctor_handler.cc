@@ -18,6 +18,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr int kDoctorTimeoutMs = 5000;  // the peer reads its disks
+constexpr int kPortTimeoutMs = 1200;    // TCP sends a lost SYN again after a second
 constexpr int64_t kClockWarningMs = 1000, kClockErrorMs = 10'000;
 
 int64_t wall_clock_ms() {
@@ -28,7 +29,7 @@ int64_t wall_clock_ms() {
 // Says for each peer, by its name, which of its ports cannot be reached from here: "none", "log" or "both".
 auto closed_ports(const ClusterState& state, const Id& me) {
   return ask_peers(state, me, [](const Peer& peer) -> Explained<Json> {
-    if (can_connect(peer.address, peer.raft_port, kPeerTimeoutMs)) return Json("none");
+    if (can_connect(peer.address, peer.raft_port, kPortTimeoutMs)) return Json("none");
     return Json(can_connect(peer.address, peer.api_port, kPeerTimeoutMs) ? "log" : "both");
   });
 }
@@ -69,7 +70,7 @@ Json unreachable_bricks(const ClusterState& state, const Node& node) {
     const std::set<Id> self{peer.id};
     for (const BrickContact& contact : contacts_of(state, "all", &self)) {
       const dht::BrickEntry& brick = contact.brick;
-      if (served.of(brick.id).online && !can_connect(brick.host, brick.port, kPeerTimeoutMs))
+      if (served.of(brick.id).online && !can_connect(brick.host, brick.port, kPortTimeoutMs))
         return Json{{"port", std::to_string(brick.port)}, {"path", brick.path}};
     }
     return Json();

@@ -69,6 +69,22 @@ def primary_drops_large_frames(site):
     await_all_well(site)
 
 
+def successor_drops_large_frames(site):
+    """The mount cannot even reclaim its open files there."""
+    client = site.clients[0]
+    site.mount(client)
+    client.output("cd /srv/mnt; setsid bash -c 'for n in {10..90}; do exec {fd}>$n; done; touch /run/open; sleep 600' "
+                  ">/dev/null 2>&1 &")
+    client.until("test -e /run/open")
+    former = site.primary()
+    broken = next(server for server in site.servers if server is not former)
+    drop(broken, client, LARGE)
+    site.volume(f"hand-over vol {former.name}:/srv/b {broken.name}:/srv/b")
+    begin_transfer(client, "mkdir /srv/mnt/after")
+    client.until("test -e /run/done")
+    assert site.primary() is not broken and site.yields() == 1
+
+
 def client_drops_large_frames(site):
     """No other primary would help. Small requests go on, and status names the client."""
     client = site.clients[0]
@@ -114,6 +130,7 @@ def servers_lose_each_other(site):
 
 CHECKS = {
     "primary": (primary_drops_large_frames, REPLICATED, 6),
+    "successor": (successor_drops_large_frames, REPLICATED, 4),
     "client": (client_drops_large_frames, REPLICATED, 4),
     "plain-client": (client_drops_large_frames, "node1:/srv/b", 4),
     "secondaries": (secondaries_lose_each_other, REPLICATED, 3),

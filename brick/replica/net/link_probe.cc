@@ -62,8 +62,9 @@ Result<void> answer_reference(Link& link, std::span<const std::byte> payload, co
   if (payload.size() != sizeof third) return fail(EPROTO);
   std::memcpy(&third, payload.data(), sizeof third);
   const auto dialed = dial(third, LinkKind::kProbe);
+  if (!dialed) return fail(dialed.error());  // which ends the link, and the primary soon asks again
   // The echo comes first because it fits into the socket, so a path that drops large frames cannot block the send.
-  const bool is_fast = dialed && exchange_ms(**dialed, kEchoKiB, kEchoKiB, kReferenceAnswerMs) &&
+  const bool is_fast = exchange_ms(**dialed, kEchoKiB, kEchoKiB, kReferenceAnswerMs) &&
                        has_fast_rate(**dialed, kReferenceAnswerMs) == true;
   return link.send(is_fast ? 1 : 0, {});
 }
@@ -105,7 +106,7 @@ int64_t LinkProbe::probe_while_wanted() {
     link_ = link;
   }
   bool has_passed = false;
-  for (int64_t pause_ms = 0; thread_.wait(pause_ms); pause_ms = kLinkProbeEveryMs) {
+  for (int64_t pause_ms = 0; thread_.wait(pause_ms);) {
     const Id other = third();
     if (other.is_none()) break;
     const auto has_better = has_passed ? true : is_reference_fast(*link, other);
@@ -113,6 +114,8 @@ int64_t LinkProbe::probe_while_wanted() {
     is_in_doubt_ = true;
     const auto is_fast = is_path_fast(*link);
     if (!is_fast) break;
+    // After the first failure the reference is asked at once, because the whole site may have become slow.
+    pause_ms = has_passed && !*is_fast ? 0 : kLinkProbeEveryMs;
     has_passed = *is_fast;
     is_in_doubt_ = !has_passed;
   }

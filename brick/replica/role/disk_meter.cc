@@ -50,16 +50,20 @@ std::optional<DiskMeter::Sample> DiskMeter::read(int64_t now_ms) const {
 }
 
 // The reads of a sound disk take long too if many wait at once, if they are large, or if they wait behind many writes.
-void DiskMeter::judge_reads(const Sample& first, const Sample& now) {
+void DiskMeter::judge_reads(const Sample& first, const Sample& last, const Sample& now) {
   const auto window_ms = static_cast<uint64_t>(now.time_ms - first.time_ms);
   const uint64_t reads = now.reads - first.reads, read_sectors = now.read_sectors - first.read_sectors;
   const uint64_t read_ms = static_cast<uint32_t>(now.read_ms - first.read_ms);
   const bool waits_for_writes = static_cast<uint32_t>(now.write_ms - first.write_ms) > read_ms;
-  const bool is_slow = read_ms >= kSlowReadMs * reads && !is_sound_rate(reads, read_sectors, window_ms);
+  const uint64_t each_ms = static_cast<uint32_t>(now.read_ms - last.read_ms) / (now.reads - last.reads);
+  const uint64_t sound_rate = each_ms >= kVerySlowReadMs ? kVerySlowReadsPerSecond : kSoundRequestsPerSecond;
+  const bool is_slow =
+      each_ms >= kSlowReadMs && reads * 1000 / window_ms < sound_rate && !is_sound_rate(0, read_sectors, window_ms);
   if (is_slow && waits_for_writes &&
       is_sound_rate(now.writes - first.writes, now.sectors - first.sectors - read_sectors, window_ms))
     return;
-  if (now.time_ms - slow_sample_ms_ > kSlowReadsForgottenMs) slow_samples_ = 0;
+  const bool may_renew = slow_until_ms_ != 0 && now.time_ms - slow_until_ms_ < kSlowReadsRenewedMs;
+  if (!may_renew && now.time_ms - slow_sample_ms_ > kSlowReadsGapMs) slow_samples_ = 0;
   slow_samples_ = std::clamp(slow_samples_ + (is_slow ? 1 : -1), 0, kSlowReadSamples);
   if (is_slow) slow_sample_ms_ = now.time_ms;
   if (slow_samples_ == kSlowReadSamples) slow_until_ms_ = now.time_ms + kSlowReadsLastMs;
@@ -83,7 +87,7 @@ DiskLoad DiskMeter::load(int64_t now_ms) {
   while (samples_.size() > 1 && now_ms - samples_[1].time_ms >= kDiskWindowMs) samples_.pop_front();
   const Sample first = samples_.front();
   samples_.push_back(*now);
-  if (now->reads > last.reads) judge_reads(first, *now);
+  if (now->reads > last.reads) judge_reads(first, last, *now);
 
   const auto window_ms = static_cast<uint64_t>(now_ms - first.time_ms);
   const uint64_t reads = now->reads - first.reads, writes = now->writes - first.writes;

@@ -28,7 +28,7 @@ class DiskMeter {
   };
 
   std::optional<Sample> read(int64_t now_ms) const;
-  void judge_reads(const Sample& first, const Sample& now) REQUIRES(mutex_);
+  void judge_reads(const Sample& first, const Sample& last, const Sample& now) REQUIRES(mutex_);
 
   const unique_fd counters_;
   Mutex<LockLevel::kLeaf> mutex_;

@@ -44,12 +44,14 @@ inline constexpr int64_t kDiskSampleMs = 200, kDiskWindowMs = 1'000;
 inline constexpr uint64_t kSoundRequestsPerSecond = 30, kSoundBytesPerSecond = 4'000'000;
 inline constexpr uint64_t kSeekMs = 2;
 inline constexpr int64_t kSoughtLastsMs = 60'000;
-// A disk reads slowly once its reads have taken kSlowReadMs in this many more samples than they have not.
-inline constexpr uint64_t kSlowReadMs = 50;
+// A disk reads slowly once its reads have taken kSlowReadMs in this many more samples than they have not. The count
+// starts over after a gap without such a sample. Reads of kVerySlowReadMs are slow up to a higher rate.
+inline constexpr uint64_t kSlowReadMs = 50, kVerySlowReadMs = 300, kVerySlowReadsPerSecond = 100;
 inline constexpr int kSlowReadSamples = 10;
-// Reads then go elsewhere, so no new evidence comes. After the first time the disk is tried again, and one slow sample
-// renews the verdict. After the second time the count starts over.
-inline constexpr int64_t kSlowReadsLastMs = 60'000, kSlowReadsForgottenMs = 600'000;
+inline constexpr int64_t kSlowReadsGapMs = 15'000;
+// Reads then go elsewhere, so no new evidence comes. After the first time the disk is tried again. Within the second
+// time from then, one slow sample renews the verdict.
+inline constexpr int64_t kSlowReadsLastMs = 60'000, kSlowReadsRenewedMs = 600'000;
 
 // The ChainPlanner. A chain begins when a link has had a backlog for kChainAfterMs, and ends when it was idle as long.
 inline constexpr uint64_t kChainBacklogBytes = uint64_t{64} << 10;

@@ -150,8 +150,7 @@ void Membership::watch_disks() {
     const DiskLoad load = term_.context.voter.disk_load_of(voter);
     member.pace.sample_disk(load);
     if (load.works) member.disk_worked_ms = now_ms;
-    member.reads_slowly = load.reads_slowly;
-    member.has_read_slowly |= load.reads_slowly;
+    if (load.reads_slowly) member.read_slowly_ms = now_ms;
     has_one_sought |= load.has_sought && stored_.is_in_sync(voter);
   }
   term_.sequencer.set_prefetching(has_one_sought);
@@ -444,8 +443,8 @@ MemberState Membership::assess(const Member& member) const {
   state.health = health_of(member, state);
   state.slowness = member.slowness;
   state.is_excused = member.is_excused;
-  state.was_slow = member.slow_ms != 0 || member.has_read_slowly;
-  state.reads_slowly = member.reads_slowly;
+  state.was_slow = member.slow_ms != 0 || member.read_slowly_ms != 0;
+  state.reads_slowly = member.read_slowly_ms != 0 && boottime_ms() - member.read_slowly_ms < patience_.slow_hand_overs_ms();
   state.wait_ms = member.pace.wait_ms();
   return state;
 }

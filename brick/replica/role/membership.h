@@ -24,7 +24,7 @@ struct MemberState {
   int64_t in_sync_for_ms = 0;
   Slowness slowness = Slowness::kNone;  // why it is kept out, or would be if the set could do without it
   bool was_slow = false;                // ever in this term, in reading too
-  bool reads_slowly = false;
+  bool reads_slowly = false;            // now, or within Patience::slow_hand_overs_ms()
   bool is_excused = false;              // see Membership::excuse()
   int64_t wait_ms = 0;                  // of its oldest work
 
@@ -86,7 +86,7 @@ class Membership {
     int64_t heal_moved_ms = 0;
     Pace pace;
     int64_t disk_worked_ms = 0;  // when its disk last completed requests as a sound one does
-    bool reads_slowly = false, has_read_slowly = false;
+    int64_t read_slowly_ms = 0;  // when its disk last did; 0: never
     Slowness slowness = Slowness::kNone;
     int64_t slow_ms = 0;  // when it was last found slow; 0: never
   };

@@ -126,17 +126,20 @@ void Primary::yield_if_cut_off() {
   request_retirement(retirement);
 }
 
+// A secondary that serves no reads has no evidence about its disk. So if another disk has been slow too, all may be.
 void Primary::yield_if_slow_to_read() {
   if (!context_.disk_meter.load(boottime_ms()).reads_slowly || !is_serving()) return;
+  const std::vector<MemberState> members = membership_.members();
   const Id successor = best_successor();
   const auto is_better = [&](const MemberState& member) {
-    return member.peer.voter == successor && member.can_succeed() && !member.reads_slowly &&
-           member.slowness == Slowness::kNone && !member.peer.is_provisional && !context_.reach.has_yielded(successor);
+    return member.peer.voter == successor && member.can_succeed() && member.slowness == Slowness::kNone &&
+           !member.peer.is_provisional && goal_of(*context_.directory).stays(successor) &&
+           !context_.reach.has_yielded(successor);
   };
-  if (std::ranges::none_of(membership_.members(), is_better) ||
+  if (std::ranges::any_of(members, &MemberState::reads_slowly) || std::ranges::none_of(members, is_better) ||
       !context_.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, context_.patience.slow_hand_overs_ms()))
     return;
-  spdlog::warn("primary_reads_slowly term={} reason=\"its disk needs far longer for a read than the others\"", term());
+  spdlog::warn("primary_reads_slowly term={} reason=\"its disk needs far longer for a read than a sound one\"", term());
   request_retirement({"its disk is slow to read", successor});
 }
 

@@ -46,7 +46,7 @@ class Primary final : public server::ReplicaSet {
   // Requests the retirement if another replica has been better reached by the mounts for a while. Call it every
   // kRoleTickMs, on the thread of start().
   void yield_if_cut_off();
-  // Likewise if this replica's disk has become slow to read, and a secondary's has not.
+  // Likewise if this replica's disk has become slow to read, and no secondary's has.
   void yield_if_slow_to_read();
   // Nothing: the term should go on.
   std::optional<Retirement> due_retirement() const;

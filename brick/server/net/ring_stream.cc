@@ -53,9 +53,12 @@ void RingStream::begin_send(wire::Gather message, unique_fd descriptor) {
   prepare_send();
 }
 
-// A send may complete short in spite of MSG_WAITALL. The peer then waits for the rest and sends nothing, so a wait for
-// the completions of the send and the receive would not end. Therefore a second request is linked to each send. It is
-// silent after a whole send. After any other, the kernel cancels it, and that is the second completion.
+// finish_receive() waits for two completions, and the peer sends nothing before it has the whole reply. So a send that
+// meets a full socket must wake this thread by itself. A request that is linked to each send sees to that in both cases:
+// - The kernel goes on with the send in task work. Newer kernels count such work as only one of the two completions,
+//   and let the thread sleep, unless the request has a link (IOU_F_TWQ_LAZY_WAKE in io_uring/io_uring.c).
+// - The send completes short in spite of MSG_WAITALL. The kernel then cancels the linked request, which gives the
+//   second completion. After a whole send that request is silent.
 //
 // The linked request closes the descriptor, if there is one. A system call of its own between send and receive would
 // let the peer, which the send wakes, run on this CPU before this thread sleeps, and the scheduler then takes the

@@ -63,6 +63,7 @@ TEST_F(DiskMeterTest, ReadsThatStaySlow_CountForAMinute_AndOneMoreRenewsThat) {
   EXPECT_TRUE(run(7, {.reads = 2, .ms_per_read = 400, .writes = 100, .ms_per_write = 1}).reads_slowly);
   run(700, {});
   EXPECT_FALSE(run(1, slow).reads_slowly);
+  EXPECT_TRUE(run(6, {.reads = 80, .ms_per_read = 400}).reads_slowly) << "32 reads at a time";
 }
 
 TEST_F(DiskMeterTest, SoundDisk_UnderAnyLoad_DoesNotReadSlowly) {
@@ -70,6 +71,10 @@ TEST_F(DiskMeterTest, SoundDisk_UnderAnyLoad_DoesNotReadSlowly) {
   EXPECT_FALSE(run(30, {.reads = 150, .ms_per_read = 400}).reads_slowly);
   EXPECT_FALSE(run(30, {.reads = 20, .ms_per_read = 100, .kib_per_read = 1024}).reads_slowly);
   EXPECT_FALSE(run(30, {.reads = 2, .ms_per_read = 400, .writes = 140, .ms_per_write = 400}).reads_slowly);
+  for (int flushes = 0; flushes < 20; ++flushes) {
+    EXPECT_FALSE(run(1, {.reads = 2, .ms_per_read = 80}).reads_slowly);
+    run(30, {});
+  }
   for (int spin_ups = 0; spin_ups < 20; ++spin_ups) {
     EXPECT_FALSE(run(1, {.reads = 2, .ms_per_read = 4'000}).reads_slowly);
     run(3, {.reads = 10, .ms_per_read = 8});
