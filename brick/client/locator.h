@@ -74,7 +74,7 @@ class Locator {
   int64_t warns_at_ms_ = 0;  // of a primary that only others reach
   uint64_t search_ = 0;      // a search ends when this changes
   PathProbe paths_;
-  std::jthread watch_;       // last: it uses the others
+  std::jthread watch_;  // last: it uses the others
 };
 
 }  // namespace voldfs::client

@@ -120,8 +120,9 @@ void PathProbe::note(const Id& replica, const BrickAddress& endpoint, const Resu
   const bool was_suspect = path->second == State::kSuspect;
   if (has_passed == false) {
     if (std::exchange(path->second, State::kLosesFrames) == State::kLosesFrames) return;
-    spdlog::warn("large_frames_lost ordinal={} at={} reason=\"small packets arrive, but large ones do not; check the MTU\"",
-                 address_.ordinal, endpoint_text(endpoint.host, endpoint.port));
+    spdlog::warn(
+        "large_frames_lost ordinal={} at={} reason=\"small packets arrive, but large ones do not; check the MTU\"",
+        address_.ordinal, endpoint_text(endpoint.host, endpoint.port));
     for (const ReplicaAddress& other : address_.replicas)
       if (!other.is_witness) paths_[other.id] = State::kLosesFrames;
     is_due_ = true;

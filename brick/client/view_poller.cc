@@ -35,8 +35,8 @@ void sleep_unless_stopped(int64_t milliseconds, const std::stop_token& stop) {
 ViewPoller::ViewPoller(const BrickAddress& set, const ClientOptions& options, const PathProbe& paths, Report report)
     : options_(options), paths_(paths), report_(std::move(report)) {
   for (size_t i = 0; i < set.replicas.size(); ++i) {
-    threads_.push_back(start_background_thread(
-        [this, i, id = set.replicas[i].id, replica = set.of_replica(i)](const std::stop_token& stop) { poll(i, id, replica, stop); }));
+    threads_.push_back(start_background_thread([this, i, id = set.replicas[i].id, replica = set.of_replica(i)](
+                                                   const std::stop_token& stop) { poll(i, id, replica, stop); }));
   }
 }
 
@@ -50,8 +50,9 @@ void ViewPoller::poll(size_t index, const Id& id, const BrickAddress& replica, c
   Result<std::unique_ptr<Connection>> connection = fail(ENOTCONN);
   while (!stop.stop_requested()) {
     if (!connection) connection = Connection::open(replica, options_, ConnectionKind::kAsk, 0, stop);
-    const Result<Answer> answer =
-        connection ? ask_for_view(**connection, paths_.loses_frames(id), options_.connect_timeout_ms) : fail(connection.error());
+    const Result<Answer> answer = connection
+                                      ? ask_for_view(**connection, paths_.loses_frames(id), options_.connect_timeout_ms)
+                                      : fail(connection.error());
     if (!answer) connection = fail(answer.error());
     report_(index, answer);
     const int64_t pause_ms = (boottime_ms() - begin_ms) / kViewPollDivisor;

@@ -101,8 +101,9 @@ Explained<bool> is_still_replica(const Proposal& proposal, const BrickInstance& 
   const Id& owner = proposal.volume->owners.at(replica.id);
   const auto answer = ask_nodes(proposal, {{owner, Json{{"describe", Json::array({replica.path})}}}}).at(owner);
   if (!answer)
-    return explain(fmt::format("Nothing was changed: {} has not said what {} holds now. Start voldmgmt there, or try again. {}",
-                               replica.node, replica.path, answer.error()));
+    return explain(
+        fmt::format("Nothing was changed: {} has not said what {} holds now. Start voldmgmt there, or try again. {}",
+                    replica.node, replica.path, answer.error()));
   return is_same_replica(voter_in(member_of(*answer, replica.path.c_str())), replica.id);
 }
 

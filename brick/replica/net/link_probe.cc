@@ -25,9 +25,9 @@ Result<void> send_filler(Link& link, uint16_t kib, uint16_t answer_kib) {
 
 Result<int64_t> exchange_ms(Link& link, uint16_t kib, uint16_t answer_kib, int64_t timeout_ms) {
   const int64_t began_ms = boottime_ms();
-  return send_filler(link, kib, answer_kib)
-      .and_then([&] { return link.receive(timeout_ms); })
-      .map([&](const Message&) { return boottime_ms() - began_ms; });
+  return send_filler(link, kib, answer_kib).and_then([&] { return link.receive(timeout_ms); }).map([&](const Message&) {
+    return boottime_ms() - began_ms;
+  });
 }
 
 // It sends the long probe only if the short one is too slow, as it is across a long round trip.

@@ -444,7 +444,8 @@ MemberState Membership::assess(const Member& member) const {
   state.slowness = member.slowness;
   state.is_excused = member.is_excused;
   state.was_slow = member.slow_ms != 0 || member.read_slowly_ms != 0;
-  state.reads_slowly = member.read_slowly_ms != 0 && boottime_ms() - member.read_slowly_ms < patience_.slow_hand_overs_ms();
+  state.reads_slowly =
+      member.read_slowly_ms != 0 && boottime_ms() - member.read_slowly_ms < patience_.slow_hand_overs_ms();
   state.wait_ms = member.pace.wait_ms();
   return state;
 }

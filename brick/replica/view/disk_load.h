@@ -16,7 +16,9 @@ struct DiskLoad {
   uint8_t encode() const {
     return (works ? 1 : 0) | (reads ? 2 : 0) | (is_saturated ? 4 : 0) | (has_sought ? 8 : 0) | (reads_slowly ? 16 : 0);
   }
-  static DiskLoad decode(uint8_t bits) { return {(bits & 1) != 0, (bits & 2) != 0, (bits & 4) != 0, (bits & 8) != 0, (bits & 16) != 0}; }
+  static DiskLoad decode(uint8_t bits) {
+    return {(bits & 1) != 0, (bits & 2) != 0, (bits & 4) != 0, (bits & 8) != 0, (bits & 16) != 0};
+  }
   friend bool operator==(const DiskLoad&, const DiskLoad&) = default;
 };
 

@@ -54,7 +54,8 @@ void RingStream::begin_send(wire::Gather message, unique_fd descriptor) {
 }
 
 // finish_receive() waits for two completions, and the peer sends nothing before it has the whole reply. So a send that
-// meets a full socket must wake this thread by itself. A request that is linked to each send sees to that in both cases:
+// meets a full socket must wake this thread by itself. A request that is linked to each send sees to that in both
+// cases:
 // - The kernel goes on with the send in task work. Newer kernels count such work as only one of the two completions,
 //   and let the thread sleep, unless the request has a link (IOU_F_TWQ_LAZY_WAKE in io_uring/io_uring.c).
 // - The send completes short in spite of MSG_WAITALL. The kernel then cancels the linked request, which gives the

@@ -404,9 +404,8 @@ TEST_F(ReplicaLifeFaultSlow, AdoptedFiles_OutliveEveryDiskOfTheirSet) {
   expect_refused("reset-brick vol 1:a 1:a commit force", "is running");
   volume("reset-brick vol 1:a start");
   kill_node(nodes_[1]);
-  ASSERT_TRUE(eventually([&] {
-    return attempt("reset-brick vol 1:a 1:a commit").err.find("has not said what") != std::string::npos;
-  }));
+  ASSERT_TRUE(eventually(
+      [&] { return attempt("reset-brick vol 1:a 1:a commit").err.find("has not said what") != std::string::npos; }));
   start_node(nodes_[1]);
   ASSERT_TRUE(eventually([&] { return all_see("vol\n"); }));
   EXPECT_THAT(volume("reset-brick vol 1:a 1:a commit"), HasSubstr("still the old replica"));

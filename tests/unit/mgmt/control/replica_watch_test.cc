@@ -151,8 +151,9 @@ TEST_F(ReplicaSetTest, BrokenLinkBetweenSecondaries_IsOneError_AndThePrimaryIsNe
 
 TEST_F(ReplicaSetTest, DiskThatReadsSlowly_IsAWarning) {
   said(2)["reads_slowly"] = true;
-  EXPECT_THAT(findings(examine_delays),
-              testing::AllOf(HasSubstr("c:/x of volume vol has a disk that has become slow to read."), HasSubstr("warning")));
+  EXPECT_THAT(
+      findings(examine_delays),
+      testing::AllOf(HasSubstr("c:/x of volume vol has a disk that has become slow to read."), HasSubstr("warning")));
 }
 
 TEST_F(ReplicaSetTest, ReplicaThatOnlyItsPrimaryReaches_IsStillNeeded) {

@@ -22,7 +22,8 @@ class DiskMeterTest : public testing::Test {
       now_ms_ += 500, reads_ += rates.reads / 2, read_ms_ += rates.reads / 2 * rates.ms_per_read;
       writes_ += rates.writes / 2, sectors_ += rates.writes * rates.kib_per_write, busy_ms_ += 5 * rates.busy_percent;
       read_sectors_ += rates.reads * rates.kib_per_read, write_ms_ += rates.writes / 2 * rates.ms_per_write;
-      const std::string line = fmt::format("{:8} 0 {:12} {:8} {:8} 0 {:12} {:12} 1 {:8} 0\n", reads_, read_sectors_, read_ms_, writes_, sectors_, write_ms_, busy_ms_);
+      const std::string line = fmt::format("{:8} 0 {:12} {:8} {:8} 0 {:12} {:12} 1 {:8} 0\n", reads_, read_sectors_,
+                                           read_ms_, writes_, sectors_, write_ms_, busy_ms_);
       EXPECT_EQ(::pwrite(file_.get(), line.data(), line.size(), 0), std::ssize(line));
       load = meter_.load(now_ms_);
     }
