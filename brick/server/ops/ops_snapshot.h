@@ -1,6 +1,9 @@
 #pragma once
 
+#include <string>
+
 #include "brick/server/state/operation.h"
+#include "brick/wire/snapshot.h"
 
 // The operations of wire/snapshot.h.
 namespace voldfs::server {
@@ -8,7 +11,11 @@ namespace voldfs::server {
 Result<void> op_snapshot_read(Call& call);
 // REQUIRES: the lane has checked that a server sends it.
 Result<void> op_snapshot_control(Call& call);
+// Runs a step of op_snapshot_control that serves a restore. EINVAL: the step is unknown.
+Result<void> run_restore_step(Call& call, const wire::SnapshotControlBody& body);
 
+// Fails with `code`, and puts the sentence for the operator into the reply.
+Result<void> refuse_step(Call& call, int code, const std::string& sentence);
 // Puts the brick's list into the reply.
 void tell_snapshot_list(Call& call);
 

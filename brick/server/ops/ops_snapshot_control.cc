@@ -9,21 +9,14 @@
 #include "brick/store/entry/mover_files.h"
 #include "brick/store/past/records.h"
 #include "brick/store/past/recovery.h"
-#include "brick/store/past/revival.h"
 #include "brick/store/past/settled_names.h"
 #include "brick/store/tables/directories.h"
-#include "brick/store/tables/open_files.h"
 #include "brick/wire/snapshot.h"
 
 namespace voldfs::server {
 namespace {
 
 constexpr int64_t kPrepareWaitMs = 5'000, kPrepareLookMs = 5;
-
-Result<void> refuse_step(Call& call, int code, const std::string& sentence) {
-  call.reply.name2 = sentence.substr(0, wire::kTextMax);
-  return fail(code);
-}
 
 // What no short wait is sure to end.
 Result<void> check_fit_for_snapshot(Call& call) {
@@ -153,24 +146,12 @@ Result<void> change_snapshot_list(Call& call, const wire::SnapshotControlBody& b
   });
 }
 
-Result<void> revive_file(Call& call, const wire::SnapshotControlBody& body) {
-  ServerState& server = *call.server;
-  const SnapshotGate::Pass pass(server.snapshot_gate);
-  const store::past::KeepingScope scope(keeping_rules(server, /*may_refuse=*/true));
-  return revive(server.past, call.store, call.session_id, body.snapshot, body.file).map([&](const auto& entry) {
-    call.reply.set_body(entry);
-  });
-}
-
-Result<void> tell_writers(Call& call) {
-  const std::vector<Id> files = call.store.open_files().open_for_writing();
-  if (files.size() > wire::kDataMax / sizeof(Id))
-    return refuse_step(call, EBUSY, "Too many files are open for writing. Stop the writers.");
-  wire::append_bytes(call.reply.data, std::as_bytes(std::span(files)));
-  return {};
-}
-
 }  // namespace
+
+Result<void> refuse_step(Call& call, int code, const std::string& sentence) {
+  call.reply.name2 = sentence.substr(0, wire::kTextMax);
+  return fail(code);
+}
 
 Result<void> op_snapshot_control(Call& call) {
   using enum wire::SnapshotStep;
@@ -189,10 +170,8 @@ Result<void> op_snapshot_control(Call& call) {
     case kCommit:
     case kAbort:
     case kDelete: return change_snapshot_list(call, *body);
-    case kRevive: return revive_file(call, *body);
-    case kWriters: return tell_writers(call);
+    default: return run_restore_step(call, *body);
   }
-  return fail(EINVAL);
 }
 
 }  // namespace voldfs::server
