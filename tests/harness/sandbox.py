@@ -13,6 +13,7 @@ LIMIT_S = 1200  # of the whole run; a call on a mount that hangs has no deadline
 HIDDEN = ("/run", "/etc/voldfs", "/var/lib/voldfs", "/var/log/voldfs")  # what an installed voldfs uses
 CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWNET = 0x00020000, 0x20000000, 0x40000000
 PR_SET_PDEATHSIG = 1
+CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -59,14 +60,18 @@ def init(body: Callable[[], int], parent: int) -> int:
     child = fork(body)
     signal.signal(signal.SIGALRM, time_out)
     signal.alarm(LIMIT_S)
+    has_crashed = False
     while True:
         ended, status = os.wait()
+        if os.WIFSIGNALED(status) and os.WTERMSIG(status) in CRASHES:
+            print(f"process {ended} has crashed with {signal.Signals(os.WTERMSIG(status)).name}", file=sys.stderr)
+            has_crashed = True
         if ended == child:
-            return 0 if status == 0 else 1
+            return 0 if status == 0 and not has_crashed else 1
 
 
 def run(body: Callable[[], int]) -> int:
-    """Returns 0 if `body` does, and otherwise 1."""
+    """Returns 0 if `body` does and no daemon has crashed, and otherwise 1."""
     parent = os.getpid()
     with open("/proc/self/ns/pid") as own:
         unshare(CLONE_NEWPID)

@@ -199,4 +199,7 @@ class Server:
         if self.meets_bad_sector(offset, len(data)):
             self.panel.bad_error = 0
         self.panel.writes += 1
-        return 0, struct.pack("<I4x", os.pwrite(self.image, data, offset))
+        try:
+            return 0, struct.pack("<I4x", os.pwrite(self.image, data, offset))
+        except PermissionError:  # A sealed image stands for a drive without power.
+            return errno.EIO, b""

@@ -1,0 +1,256 @@
+"""The site's machines and their disks. Each machine has a network, mount and UTS namespace of its own."""
+
+import errno
+import fcntl
+import os
+import signal
+import subprocess
+import uuid
+from contextlib import suppress
+from pathlib import Path
+
+from benchmark.disk import end_processes
+from benchmark.drive import SECTOR_BYTES, Drive
+from benchmark.machine import attach_loop
+from harness.builds import Build
+from harness.checks import Failed, eventually, expect, run
+from harness.network import Host
+
+HOME = "/run/host"  # On each machine, this holds what survives a reboot.
+MOUNT_POINT = f"{HOME}/mnt"
+PLACES = {kind: f"{HOME}/{kind}" for kind in ("state", "conf")}
+API_PORT = 24107
+MIB = 1 << 20
+FORMATS = {  # the size of a disk in MiB, and the command that formats it
+    "ext4": (128, ("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "512", "-m", "0", "-N", "4096")),
+    "xfs": (320, ("mkfs.xfs", "-q", "-f")),
+    "btrfs": (320, ("mkfs.btrfs", "-q", "-f")),
+}
+BOOT = f"""
+mount -t tmpfs -o mode=755 tmpfs /run
+mkdir {HOME}
+mount --bind "$1" {HOME}
+mount --bind {HOME}/boot_id /proc/sys/kernel/random/boot_id
+hostname "$0"
+echo ready
+exec sleep infinity
+"""
+
+
+class Disk:
+    """A small file system in memory, for one brick. With `can_be_slow`, it lies on a model of a drive."""
+
+    def __init__(self, machine: "Machine", file_system: str, can_be_slow: bool) -> None:
+        self.machine, self.can_be_slow = machine, can_be_slow
+        self.directory = f"{HOME}/disk{len(machine.disks) + 1}"
+        self.file_system, self.drive, self.device = file_system, None, ""
+        self.image = os.memfd_create("disk", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC)
+        self.format()
+        machine.disks.append(self)
+        self.mount()
+
+    @property
+    def brick(self) -> str:
+        return f"{self.machine.name}:{self.directory}/brick"
+
+    @property
+    def path(self) -> Path:
+        """Where the test sees the disk."""
+        return self.machine.path(self.directory)
+
+    def format(self) -> None:
+        mib, command = FORMATS[self.file_system]
+        os.truncate(self.image, 0)
+        os.truncate(self.image, mib * MIB)
+        run(*command, f"/proc/{os.getpid()}/fd/{self.image}")
+
+    def mount(self) -> None:
+        if self.can_be_slow:
+            cover = self.machine.home / f"drive-{uuid.uuid4()}"
+            cover.touch()
+            self.drive = Drive(str(cover), self.image)
+        image = os.open(self.drive.path, os.O_RDWR | os.O_DIRECT) if self.drive else os.dup(self.image)
+        loop, self.device = attach_loop(image, SECTOR_BYTES)
+        try:
+            self.machine.run("mount", "--mkdir", self.device, self.directory)
+        finally:
+            os.close(loop)
+            os.close(image)
+
+    def unmount(self) -> None:
+        eventually(lambda: self.machine.run("umount", self.directory))
+        if self.drive:
+            self.drive.remove()
+
+    def cut_power(self) -> None:
+        """The device fails all further writes. The next mount gets a copy of what it holds."""
+        sealed, self.image = self.image, os.memfd_create("disk", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC)
+        fcntl.fcntl(sealed, fcntl.F_ADD_SEALS, fcntl.F_SEAL_WRITE)
+        run("cp", "--sparse=always", *(f"/proc/{os.getpid()}/fd/{fd}" for fd in (sealed, self.image)))
+        os.close(sealed)
+
+    def replace(self) -> None:
+        """Puts an empty disk in its place."""
+        self.unmount()
+        os.close(self.image)
+        self.image = os.memfd_create("disk", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC)
+        self.format()
+        self.mount()
+
+    def brick_pid(self) -> int | None:
+        """Returns None if no process serves the brick."""
+        with suppress(FileNotFoundError, ValueError):
+            pid = int((self.path / "brick/.voldfs/lock").read_text())
+            return pid if pid in self.machine.processes("voldbrick") else None
+        return None
+
+    def free_share(self) -> float:
+        """Returns the free part of the space or of the inodes, whichever is less."""
+        usage = os.statvfs(self.path)
+        return min(usage.f_bavail / usage.f_blocks, usage.f_favail / usage.f_files if usage.f_files else 1)
+
+    def fill_space(self, bytes_left: int) -> None:
+        """Does what another program on the server might do, outside of the brick."""
+        (self.path / "ballast").mkdir(exist_ok=True)
+        with open(self.path / "ballast/space", "ab") as file:
+            while True:
+                usage = os.statvfs(self.path)
+                step = min(usage.f_bavail * usage.f_bsize - bytes_left, 4 * MIB)
+                if step <= 0 or not has_room(os.posix_fallocate, file.fileno(), os.fstat(file.fileno()).st_size, step):
+                    return
+
+    def fill_inodes(self, inodes_left: int) -> None:
+        (self.path / "ballast").mkdir(exist_ok=True)
+        for _ in range(os.statvfs(self.path).f_favail - inodes_left):
+            if not has_room(os.mknod, self.path / "ballast" / uuid.uuid4().hex[:12]):
+                return
+
+    def remove_ballast(self) -> None:
+        self.machine.run("rm", "-rf", f"{self.directory}/ballast")
+
+
+def has_room(call, *arguments) -> bool:
+    try:
+        call(*arguments)
+    except OSError as error:
+        if error.errno != errno.ENOSPC:
+            raise
+        return False
+    return True
+
+
+class Machine:
+    """A server or a client. `build` is the release that is installed on it."""
+
+    def __init__(self, work: Path, host: Host, build: Build, has_own_clock: bool) -> None:
+        self.name, self.address, self.host, self.build = host.name, host.address, host, build
+        self.home = work / self.name
+        self.home.mkdir()
+        self.has_own_clock, self.api_port = has_own_clock, API_PORT
+        self.disks: list[Disk] = []
+        self.daemon: subprocess.Popen | None = None
+        self.is_on = self.is_mounted = False
+        self.set_clock(0)
+        self.boot()
+
+    def __str__(self) -> str:
+        return self.name
+
+    def boot(self) -> None:
+        (self.home / "boot_id").write_text(f"{uuid.uuid4()}\n")
+        self.init = subprocess.Popen([*self.host.enter, "unshare", "--mount", "--uts", "sh", "-ec", BOOT, self.name,
+                                      self.home], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+        with self.init.stdout as output:
+            expect(f"the boot of {self}", output.readline(), b"ready\n")
+        self.root = Path(f"/proc/{self.init.pid}/root")
+        for disk in self.disks:
+            disk.mount()
+        self.is_on = True
+
+    def path(self, inside: str) -> Path:
+        return self.root / inside.lstrip("/")
+
+    @property
+    def enter(self) -> list[str | Path]:
+        return ["nsenter", f"--target={self.init.pid}", "--mount", "--net", "--uts"]
+
+    def run(self, *command: str | Path) -> str:
+        return run(*self.enter, *command)
+
+    def program(self, name: str) -> list[str | Path]:
+        """Returns the words that start a program of voldfs on this machine."""
+        if not self.has_own_clock:
+            return [*self.enter, self.build.bin / name]
+        # A brick compares its clock with the kernel's time stamps, which no namespace can shift. So it keeps the
+        # kernel's clock.
+        return [*self.enter, "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME_SKIP_CMDS=voldbrick",
+                f"FAKETIME_TIMESTAMP_FILE={HOME}/clock", "FAKETIME_CACHE_DURATION=1", "DONT_FAKE_MONOTONIC=1",
+                "NO_FAKE_STAT=1", "FAKE_UTIME=0", self.build.bin / name]
+
+    def set_clock(self, offset_s: int) -> None:
+        self.clock_offset_s = offset_s
+        (self.home / "clock.new").write_text(f"{offset_s:+}\n")
+        (self.home / "clock.new").rename(self.home / "clock")
+
+    def voldctl(self, *words: str) -> list[str | Path]:
+        return [*self.program("voldctl"), "--mode=script", *(f"--{kind}-dir={at}" for kind, at in PLACES.items()),
+                *words]
+
+    def start_management(self) -> None:
+        flags = [f"--listen={self.address}:{self.api_port}", "--brick_manager=fork", f"--log_dir={HOME}/log",
+                 *(f"--{kind}_dir={at}" for kind, at in PLACES.items())]
+        with open(self.home / "voldmgmt.log", "ab") as log:
+            self.daemon = subprocess.Popen([*self.program("voldmgmt"), *flags], stdin=subprocess.DEVNULL, stdout=log,
+                                           stderr=log)
+
+    def stop_management(self, how: signal.Signals) -> None:
+        if self.daemon:
+            expect(f"the exit status of voldmgmt on {self}, which should be running", self.daemon.poll(), None)
+            end_processes([self.daemon.pid], how)
+            self.daemon.wait()
+        self.daemon = None
+
+    def mount(self, source: str, at: str = MOUNT_POINT) -> None:
+        self.run("mkdir", "-p", at)
+        run(*self.program("mount.voldfs"), source, at, "-o",
+            f"secret={HOME}/secret,map-cache={HOME}/maps,log-file={HOME}/mount.log")
+        self.is_mounted |= at == MOUNT_POINT
+
+    def unmount(self, at: str = MOUNT_POINT) -> None:
+        eventually(lambda: self.run("umount", at))  # The release of a closed file may still be on its way.
+        self.is_mounted &= at != MOUNT_POINT
+
+    def processes(self, name: str | None = None) -> list[int]:
+        """Returns those of the sandbox that run on this machine, except for its first."""
+        own, found = os.readlink(f"/proc/{self.init.pid}/ns/mnt"), []
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                if os.readlink(process / "ns/mnt") == own and name in (None, (process / "comm").read_text().strip()):
+                    found.append(int(process.name))
+        return [pid for pid in found if pid != self.init.pid]
+
+    def signal_all(self, how: signal.Signals) -> None:
+        """Repeats itself, because voldmgmt may start a brick meanwhile."""
+        signalled: set[int] = set()
+        while others := set(self.processes()) - signalled:
+            for pid in others:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, how)
+            signalled |= others
+
+    def lose_power(self) -> None:
+        """REQUIRES: its processes are stopped, so that none sees its disk fail."""
+        for disk in self.disks:
+            disk.cut_power()
+        self.stop_management(signal.SIGKILL)
+        end_processes(self.processes(), signal.SIGKILL)
+        self.switch_off()
+
+    def switch_off(self) -> None:
+        self.is_on = self.is_mounted = False
+        if remaining := self.processes():
+            raise Failed(f"{self} still runs the processes {remaining}")
+        for disk in self.disks:
+            disk.unmount()
+        self.init.kill()
+        self.init.wait()

@@ -1,0 +1,92 @@
+"""Chooses the actions. It counts each pair of a row and a condition, and prefers those that are not yet reached."""
+
+import collections
+import random
+from collections.abc import Iterator
+from pathlib import Path
+
+from shapes import Action
+from state import Site
+from table import CONDITIONS, ROWS, Row
+
+Pair = tuple[str, str]
+AIMED_SHARE = 0.35  # of the choices begin with a pair, and bring about its condition
+NEW_PAIR_WEIGHT = 1.5
+PREPARATIONS_MAX = 4
+
+
+def pairs_of(row: Row, conditions) -> set[Pair]:
+    return {(row.name, name) for name in conditions if CONDITIONS[name].is_paired and row.can_meet(name)}
+
+
+def possible_pairs() -> set[Pair]:
+    return set().union(*(pairs_of(row, CONDITIONS) for row in ROWS.values()))
+
+
+def load_pairs(path: Path | None) -> set[Pair]:
+    """The file has a line for each pair that earlier runs have reached."""
+    return {tuple(line.split()) for line in path.read_text().splitlines()} if path and path.exists() else set()
+
+
+class Planner:
+    def __init__(self, site: Site, reached: set[Pair]) -> None:
+        self.site, self.reached = site, reached
+        self.chance = random.Random(f"plan {site.shape.seed}")
+        self.ages: collections.Counter[str] = collections.Counter()
+
+    def actions(self) -> Iterator[Action]:
+        """The caller runs each action, and updates the site's conditions and `reached`, before it takes the next."""
+        while True:
+            overdue = [name for name in sorted(self.ages)
+                       if 0 < CONDITIONS[name].span < self.ages[name] * self.chance.uniform(0.6, 1.4)]
+            if overdue:
+                name = self.chance.choice(overdue)
+                self.ages[name] = CONDITIONS[name].span // 2  # Its cure may be impossible for now.
+                rows = self.way_to(ROWS[CONDITIONS[name].cures[0]])
+            elif self.chance.random() < AIMED_SHARE and (pair := self.pair_to_aim_at()):
+                rows = self.way_to(ROWS[pair[0]], pair[1])
+            else:
+                rows = iter([self.row_for_now()])
+            for row in rows:
+                yield Action(row.name, self.chance.randrange(10 ** 6))
+                self.ages = collections.Counter({name: self.ages[name] + 1 for name in self.site.conditions})
+
+    def row_for_now(self) -> Row:
+        rows = [row for row in ROWS.values() if row.is_possible(self.site)]
+        weights = [row.weight * (1 + NEW_PAIR_WEIGHT * len(pairs_of(row, self.site.conditions) - self.reached))
+                   for row in rows]
+        return self.chance.choices(rows, weights)[0]
+
+    def pair_to_aim_at(self) -> Pair | None:
+        def can_hold(name: str) -> bool:
+            return name in self.site.conditions or any(
+                ROWS[cause].when(self.site) and all(map(can_hold, ROWS[cause].needs)) for cause in CONDITIONS[name].causes)
+
+        pairs = [(row, name) for row, name in sorted(possible_pairs() - self.reached)
+                 if ROWS[row].when(self.site) and all(map(can_hold, {name, *ROWS[row].needs}))]
+        return self.chance.choice(pairs) if pairs else None
+
+    def way_to(self, goal: Row, *wanted: str) -> Iterator[Row]:
+        """Yields the rows that prepare the goal, and then the goal if it has become possible. The wanted conditions
+        come last, because some last only for a moment."""
+        for _ in range(PREPARATIONS_MAX):
+            if not (step := self.preparation(goal, wanted)):
+                break
+            yield step
+        if goal.is_possible(self.site):
+            yield goal
+
+    def preparation(self, goal: Row, wanted: tuple[str, ...] = (), depth: int = 0) -> Row | None:
+        present = self.site.conditions
+        names = [CONDITIONS[name].cures for name in sorted(goal.unless & present)]
+        names += [CONDITIONS[name].causes for name in (*sorted(goal.needs), *wanted) if name not in present]
+        rows = [ROWS[name] for name in (names[0] if names else ()) if ROWS[name].when(self.site)]
+        if not rows or depth > PREPARATIONS_MAX:
+            return None
+        row = self.chance.choice(rows)
+        # A cause that would be refused brings nothing about.
+        obstacles = [CONDITIONS[name].cures[0] for name in sorted(row.refused_in & present - {"full", *wanted})
+                     if row.verbs and depth == 0]
+        if obstacles and ROWS[obstacles[0]].is_possible(self.site):
+            return ROWS[obstacles[0]]
+        return row if row.is_possible(self.site) else self.preparation(row, (), depth + 1)

@@ -1,0 +1,245 @@
+"""The rows of faults, and of their ends.
+
+A fault of a server or a link lasts through later actions if the volume promises to serve meanwhile. Otherwise it ends
+within its own action, and calls may wait for that."""
+
+import random
+import signal
+import time
+from collections.abc import Callable, Iterable
+
+from benchmark.disk import end_processes
+from harness.checks import run
+from machines import MIB, Machine
+from state import Fault, Site
+from table import FAULTS, row
+from verdicts import check_tree
+
+OUTAGE_S = (1, 7)
+# These waits are in the manual.
+DEAD_MOUNT_GRACE_S = 20  # A brick restarts while a mount is dead or frozen.
+SLOW_PRIMARY_S = 15
+ALL_LOST_POWER_S = 30
+
+
+def pick(site: Site, chance: random.Random, machines: Iterable[Machine]) -> Machine:
+    """Returns one on which no user is at work."""
+    return chance.choice([machine for machine in machines if machine is not site.user])
+
+
+def is_tolerated(site: Site) -> bool:
+    """Whether the volume goes on without any one server."""
+    return site.is_replicated and site.copies == 3 and site.is_healthy() and not site.has_exhausted_disk()
+
+
+def strike(site: Site, chance: random.Random, fault: Fault, begin: Callable[[], None], lasts: bool) -> None:
+    site.disturb(fault.victims)
+    site.fault = fault
+    if lasts:
+        return begin()
+    with site.outage():
+        begin()
+        time.sleep(chance.uniform(*OUTAGE_S))
+        site.mend()
+
+
+def drop(*rules: str) -> None:
+    run("nft", "; ".join(f"add rule ip faults router {rule} drop" for rule in rules))
+
+
+def repair_links() -> None:
+    run("nft", "flush chain ip faults router")
+
+
+def break_links(site: Site, chance: random.Random, match: str) -> None:
+    """A server loses all others, another server, or the client. If it loses only the client, all mounts must go on."""
+    server = pick(site, chance, site.servers)
+    others = [each for each in site.machines if each is not server]
+    peers = chance.choice((others, [site.client], [pick(site, chance, others[:-1])]))
+    pairs = [chance.choice(((server, peer), (peer, server))) for peer in peers]
+    pairs += [(to, source) for source, to in pairs] * (chance.random() < 0.6)
+    victims = set() if peers == [site.client] else {server, *peers} if len(peers) == 1 else {server}
+    site.note(f"dropping {match or 'all'} from/to {[(str(source), str(to)) for source, to in pairs]}")
+    strike(site, chance, Fault("bad-link", victims, repair_links),
+           lambda: drop(*(f"ip saddr {source.address} ip daddr {to.address} {match}" for source, to in pairs)),
+           is_tolerated(site))
+
+
+@row(1, unless=FAULTS)
+def cut_link(site: Site, chance: random.Random) -> None:
+    break_links(site, chance, "")
+
+
+@row(0.7, unless=FAULTS)
+def drop_large_frames(site: Site, chance: random.Random) -> None:
+    break_links(site, chance, "meta length > 1400")
+
+
+@row(0.7, unless=FAULTS)
+def freeze(site: Site, chance: random.Random) -> None:
+    server = pick(site, chance, site.servers)
+    site.note(f"freezing {server}")
+    strike(site, chance, Fault("server-down", {server}, lambda: server.signal_all(signal.SIGCONT)),
+           lambda: server.signal_all(signal.SIGSTOP), is_tolerated(site))
+
+
+def power_fault(site: Site, servers: list[Machine]) -> tuple[Fault, Callable[[], None]]:
+    def cut() -> None:
+        site.note(f"cutting the power of {', '.join(map(str, servers))}")
+        drop(*(f"ip {end} {server.address}" for server in servers for end in ("saddr", "daddr")))
+        for server in servers:
+            server.signal_all(signal.SIGSTOP)
+        for server in servers:
+            server.lose_power()
+
+    def boot() -> None:
+        repair_links()
+        site.boot(servers)
+
+    return Fault("server-down", set(servers), boot), cut
+
+
+@row(1, unless=FAULTS, when=is_tolerated)
+def power_cut(site: Site, chance: random.Random) -> None:
+    """Another replica in sync stays up, so nothing is lost, synced or not."""
+    strike(site, chance, *power_fault(site, [pick(site, chance, site.servers)]), lasts=True)
+
+
+@row(0.7, unless=FAULTS, beside_work=False)
+def blackout(site: Site, chance: random.Random) -> None:
+    """Some servers, or all, lose their power. The tree was synced, and the probes are at work."""
+    servers = chance.choice((site.servers, chance.sample(site.servers, chance.randint(1, 2))))
+    site.release(site.machines)
+    site.do(site.admin, chance, lambda work: work.sync())
+    site.may_lose_writes = True
+    strike(site, chance, *power_fault(site, servers), lasts=False)
+    site.allow_wait(ALL_LOST_POWER_S)
+    site.await_scrubs()
+    with site.probes_paused():
+        site.may_lose_writes = False
+        site.clear_write_errors()
+    check_tree(site, site.admin)
+
+
+@row(0.7, unless=FAULTS, when=lambda site: bool(site.slow_server.disks))
+def slow_disk(site: Site, chance: random.Random) -> None:
+    """A failing disk needs 0.2 s for each seek."""
+    def set_slow(is_slow: bool) -> None:
+        for disk in site.slow_server.disks:
+            disk.drive.set_speed(seeks_per_s=5, bytes_per_s=5e6)
+            disk.drive.set_delayed(is_slow)
+
+    site.allow_wait(SLOW_PRIMARY_S)
+    strike(site, chance, Fault("slow-disk", set(), lambda: set_slow(False)), lambda: set_slow(True), is_tolerated(site))
+
+
+@row(0.2, when=lambda site: site.fault is not None)
+def mend(site: Site, _chance: random.Random) -> None:
+    site.mend()
+
+
+@row(1, ["brick start"], unless=FAULTS)
+def kill_brick(site: Site, chance: random.Random) -> None:
+    """voldmgmt starts it again. Without voldmgmt, the administrator does."""
+    disk = chance.choice(site.disks())
+    with site.outage(unless=is_tolerated(site)):
+        site.kill_bricks([disk])
+        if not disk.machine.daemon:
+            run(*disk.machine.voldctl("brick", "start", f"{disk.directory}/brick"))
+
+
+@row(0.5)
+def kill_mount(site: Site, chance: random.Random) -> None:
+    machine = pick(site, chance, site.usable())
+    site.disturb([machine])
+    machine.is_mounted = False
+    end_processes(machine.processes("voldfs"), signal.SIGKILL)
+    site.dead_mount_until = time.monotonic() + DEAD_MOUNT_GRACE_S
+    machine.unmount()
+    site.mount(machine)
+
+
+def restart(site: Site, server: Machine, while_down: Callable[[], None]) -> None:
+    """Shuts a server down in order. If ok-to-stop agrees, the volume must go on."""
+    is_ok = site.voldctl("volume", "ok-to-stop", server.name).status == 0
+    site.note(f"restarting {server}; ok-to-stop: {is_ok}")
+    with site.probes_paused([server]):
+        site.disturb([server])
+        server.unmount()
+    with site.outage(unless=is_ok):
+        site.fault = Fault("server-down", {server}, lambda: site.boot([server]))
+        server.stop_management(signal.SIGTERM)
+        end_processes(server.processes(), signal.SIGTERM)
+        server.switch_off()
+        while_down()
+        site.mend()
+
+
+@row(0.5, unless=FAULTS)
+def reboot(site: Site, chance: random.Random) -> None:
+    restart(site, pick(site, chance, site.servers), lambda: None)
+
+
+@row(0.1, needs=["old"], unless=FAULTS, beside_work=False)
+def update_server(site: Site, _chance: random.Random) -> None:
+    server = next(server for server in site.servers if server.build is not site.build)
+    restart(site, server, lambda: setattr(server, "build", site.build))
+
+
+@row(0.7, unless=["no-management"])
+def kill_management(site: Site, _chance: random.Random) -> None:
+    site.has_management = False
+    for server in site.servers:
+        server.stop_management(signal.SIGKILL)
+
+
+@row(0.3, needs=["no-management"])
+def start_management(site: Site, _chance: random.Random) -> None:
+    site.has_management = True
+    for server in site.servers:
+        if server.is_on:
+            server.start_management()
+    if not site.fault:
+        site.await_management(site.servers)
+
+
+def disks_to_fill(site: Site, chance: random.Random) -> list:
+    """Returns one disk, or all of a set."""
+    disks = [disk for disk in site.disks_of(chance.choice(site.entries())) if disk.machine.is_on]
+    site.full_until = float("inf")
+    return chance.choice((disks, disks, disks[:1], disks[-1:]))
+
+
+@row(1, unless=["old", "slow-disk"])
+def fill_space(site: Site, chance: random.Random) -> None:
+    """A btrfs without any room can refuse even to overwrite a block, as the manual says."""
+    choices = (6 * MIB, 12 * MIB) if site.fault or site.shape.fs == "btrfs" else (0, MIB, 2 * MIB, 6 * MIB)
+    bytes_left = chance.choice(choices)
+    for disk in disks_to_fill(site, chance):
+        site.note(f"leaving {bytes_left} bytes on {disk.brick}")
+        disk.fill_space(bytes_left)
+
+
+@row(1, unless=["old", "slow-disk"], when=lambda site: site.shape.fs == "ext4")
+def fill_inodes(site: Site, chance: random.Random) -> None:
+    inodes_left = chance.choice((300,) if site.fault else (0, 50, 100, 300))
+    for disk in disks_to_fill(site, chance):
+        site.note(f"leaving {inodes_left} inodes on {disk.brick}")
+        disk.fill_inodes(inodes_left)
+
+
+@row(0.3, needs=["full"])
+def free_disks(site: Site, _chance: random.Random) -> None:
+    site.make_room()
+
+
+@row(0.5)
+def step_clock(site: Site, chance: random.Random) -> None:
+    machine = chance.choice([machine for machine in site.machines if machine.has_own_clock])
+    machine.set_clock(chance.choice((-1, 1)) * chance.choice((5, 600, 90_000)))
+
+
+@row(0.1, needs=["clock"])
+def set_clock(site: Site, _chance: random.Random) -> None:
+    for machine in site.machines:
+        machine.set_clock(0)

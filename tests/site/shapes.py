@@ -1,0 +1,56 @@
+"""The shape of a site, and a list of actions as it is stored."""
+
+import random
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from harness.checks import Failed
+
+SERVERS = 4
+
+
+@dataclass(frozen=True)
+class Shape:
+    seed: int
+    kind: str  # plain, replica or arbiter
+    sets: int  # plain bricks or replica sets at the beginning
+    fs: str
+    servers: str  # each server's link
+    client: str
+    old: int  # So many servers begin with the previous release.
+
+    @staticmethod
+    def draw(seed: int, has_old_build: bool) -> "Shape":
+        chance = random.Random(f"shape {seed}")
+        kind = chance.choices(("replica", "plain", "arbiter"), (5, 3, 1))[0]
+        return Shape(seed, kind, chance.choice((1, 1, 2)) + (kind == "plain"),
+                     chance.choices(("ext4", "xfs", "btrfs"), (4, 1, 1))[0],
+                     chance.choices(("1000mbit", "100mbit", "100mbit,2ms"), (4, 4, 1))[0],
+                     chance.choice(("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")),
+                     chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build)
+
+    def __str__(self) -> str:
+        return " ".join(["site", *(f"{key}={value}" for key, value in asdict(self).items())])
+
+
+@dataclass(frozen=True)
+class Action:
+    row: str
+    seed: int  # of all that the row chooses
+
+    def __str__(self) -> str:
+        return f"{self.row} {self.seed}"
+
+
+def load_list(path: Path) -> tuple[Shape, list[Action]]:
+    """The first line is the shape, and each further one an action. A # begins a comment."""
+    try:
+        (_, *pairs), *actions = filter(None, (line.partition("#")[0].split() for line in path.read_text().splitlines()))
+        fields = {key: int(value) if value.isdigit() else value for key, value in (pair.split("=") for pair in pairs)}
+        return Shape(**fields), [Action(row, int(seed)) for row, seed in actions]
+    except (OSError, TypeError, ValueError) as error:
+        raise Failed(f"{path} is not a list of actions: {error}") from error
+
+
+def save_list(path: Path, shape: Shape, actions: list[Action]) -> None:
+    path.write_text("".join(f"{line}\n" for line in (shape, *actions)))

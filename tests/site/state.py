@@ -1,0 +1,432 @@
+"""The site: its machines, the model of its volume, and what the administrator knows of it."""
+
+import collections
+import errno
+import json
+import random
+import shlex
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from benchmark.disk import end_processes
+from calls import HANG_S, Watch, start_lane
+from harness.builds import Build
+from harness.checks import Failed, eventually, expect, run
+from harness.network import Link, Network
+from machines import MOUNT_POINT, Disk, Machine
+from model import PROBES, Timer, Tree, read_tree
+from probes import Probe
+from shapes import SERVERS, Shape
+from work import HOMES, Work
+
+VOLUME = "vol"
+DONE = (0, 3)
+POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
+BACKGROUND_S = 240  # for a heal, a rebalance or a count
+FULL_SHARE = 0.15  # A disk with less than this free is nearly full.
+EXHAUSTED_SHARE = 0.03
+LACK_LINGERS_S = 10  # A brick may take so long to notice that there is room again.
+TIGHT_BYTES, TIGHT_OBJECTS = 1 << 30, 100_000  # Client work cannot reach a higher limit.
+FILES_PER_HOME = 50
+DEAD_MOUNT_GRACE_S = 20
+
+
+@dataclass
+class Snapshot:
+    """`tree` is None if clients were at work while it was taken. It is then what the first reader has found."""
+
+    tree: Tree | None
+    counters: dict[Probe, range] = field(default_factory=dict)
+    has_numbers: bool = True  # The tree has the volume's inode numbers.
+
+
+@dataclass
+class Fault:
+    """A fault of a server or a link. The site has one at a time."""
+
+    condition: str
+    victims: set[Machine]  # Their mounts may hang or fail.
+    mend: Callable[[], None]
+
+
+@dataclass
+class Answer:
+    status: int
+    body: Any
+    errors: str
+
+
+class Site:
+    def __init__(self, work: Path, shape: Shape, build: Build, old_build: Build | None,
+                 abort: Callable[[str], None]) -> None:
+        self.work, self.shape, self.build, self.abort = work, shape, build, abort
+        self.begun = time.monotonic()
+        self.notes = open(work / "notes.log", "w", buffering=1)
+        self.disturbances: collections.Counter[Machine] = collections.Counter()
+        self.fault: Fault | None = None
+        self.is_serving, self.may_lose_writes, self.served_from = True, False, 0.0
+        self.full_until = self.tight_until = 0.0
+        self.tree, self.unsynced = Tree(), set()
+        self.snapshots: dict[str, Snapshot] = {}
+        self.held: list[Any] = []  # See rows_clients.py.
+        self.locked: set[int] = set()  # the inodes of held files
+        self.restored: set[int] = set()  # the inodes that restores have brought back
+        self.has_management, self.has_rotated, self.dead_mount_until = True, False, 0.0
+        self.conditions: set[str] = set()
+        self.may_be_refused = False  # The row that runs may be refused.
+        self.user: Machine | None = None  # Client work runs there, beside the row.
+        self.seen: dict[str, Any] = {}
+
+        network = Network(shape.seed)
+        hosts = [network.add_host(f"server{number}", Link.parse(shape.servers)) for number in range(1, SERVERS + 1)]
+        hosts.append(network.add_host("client", Link.parse(shape.client)))
+        (work / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{at.address} {at.name}\n" for at in hosts))
+        run("mount", "--bind", work / "hosts", "/etc/hosts")
+        run("nft", "add table ip faults; add chain ip faults router { type filter hook forward priority 0; }")
+        # The first server is up to date, because the administrator works there.
+        self.machines = [Machine(work, host, old_build if old_build and 0 < number <= shape.old else build,
+                                 has_own_clock=number in (2, SERVERS)) for number, host in enumerate(hosts)]
+        *self.servers, self.client = self.machines
+        self.slow_server = self.servers[shape.seed % SERVERS]  # Only its disks can be made slow.
+        self.lane = start_lane()  # of all client work
+        self.probes = [Probe(self, machine) for machine in self.machines]
+        self.watch = Watch(self.is_served, abort)
+
+    def install(self) -> None:
+        """Makes the cluster and the volume, and gives the users their first files."""
+        first = self.servers[0]
+        for server in self.servers:
+            server.start_management()
+        for server in self.servers[1:]:
+            self.await_management([first, server])
+            token = run(*server.voldctl("peer", "token")).strip()
+            run(*first.voldctl("peer", "probe", server.name, f"--token={token}"), statuses=DONE)
+        self.await_management(self.servers)
+        count = self.shape.sets * (1 if self.shape.kind == "plain" else 3)
+        bricks = [self.new_disk(self.servers[number % SERVERS]).brick for number in range(count)]
+        kind = {"plain": (), "replica": ("replica", "3"), "arbiter": ("replica", "3", "arbiter", "1")}[self.shape.kind]
+        self.ask("volume", "create", VOLUME, *kind, *bricks)
+        self.ask("volume", "start", VOLUME)
+        self.await_health()
+        self.hand_out_secret()
+        for machine in self.machines:
+            self.mount(machine)
+        Path(f"{self.root(first)}{PROBES}").mkdir()
+        for probe, neighbour in zip(self.probes, self.probes[1:] + self.probes[:1], strict=True):
+            probe.start(neighbour)
+        self.tree = self.read(first)
+        for home in HOMES:
+            self.do(first, random.Random(f"{self.shape.seed} {home}"),
+                    lambda work, home=home: work.fill_home(home, FILES_PER_HOME))
+
+    def note(self, text: str) -> None:
+        """Writes the detailed log, with times as the daemons write them."""
+        now = time.time()
+        print(f"{time.strftime('%H:%M:%S', time.gmtime(now))}.{int(now % 1 * 1000):03} {text}", file=self.notes)
+
+    # Machines and mounts
+
+    def new_disk(self, server: Machine) -> Disk:
+        return Disk(server, self.shape.fs, can_be_slow=server is self.slow_server)
+
+    def root(self, machine: Machine) -> Path:
+        return machine.path(MOUNT_POINT)
+
+    def source(self, path: str = VOLUME) -> str:
+        return f"{','.join(server.name for server in self.servers)}:/{path}"
+
+    def mount(self, machine: Machine) -> None:
+        machine.mount(self.source())
+
+    def hand_out_secret(self) -> None:
+        secret = run(*self.admin.voldctl("volume", "secret", VOLUME), statuses=DONE)
+        for machine in self.machines:
+            (machine.home / "secret.new").touch(mode=0o600)
+            (machine.home / "secret.new").write_text(secret)
+            (machine.home / "secret.new").rename(machine.home / "secret")
+
+    def is_sound(self, machine: Machine) -> bool:
+        fault = self.fault
+        return machine.is_on and not (fault and machine in fault.victims)
+
+    def is_usable(self, machine: Machine) -> bool:
+        return self.is_sound(machine) and machine.is_mounted
+
+    def is_served(self, machine: Machine) -> bool:
+        return self.is_usable(machine) and self.is_serving and time.monotonic() >= self.served_from
+
+    def allow_wait(self, seconds: float) -> None:
+        """Suspends check 4 for a wait that the manual describes."""
+        self.served_from = max(self.served_from, time.monotonic() + seconds)
+
+    def usable(self, machines: list[Machine] | None = None) -> list[Machine]:
+        return [machine for machine in machines or self.machines if self.is_usable(machine)]
+
+    @property
+    def admin(self) -> Machine:
+        """Where the administrator types."""
+        return min((server for server in self.servers if self.is_sound(server)),
+                   key=lambda server: server.build is not self.build)
+
+    @contextmanager
+    def probes_paused(self, machines: list[Machine] | None = None) -> Iterator[None]:
+        with ExitStack() as stack:
+            for probe in self.probes:
+                if probe.machine in self.usable(machines):
+                    stack.enter_context(probe.running)
+            yield
+
+    def disturb(self, machines: set[Machine] | list[Machine]) -> None:
+        """Call this before the mounts of these machines are made to hang, fail or go."""
+        self.release(machines)
+        self.disturbances.update(machines)
+
+    def release(self, machines: set[Machine] | list[Machine]) -> None:
+        """Closes the files that users hold open."""
+        for held in [held for held in self.held if held.machine in machines]:
+            self.held.remove(held)
+            self.lane.submit(held.release).result()
+
+    @contextmanager
+    def unmounted(self, machines: list[Machine]) -> Iterator[None]:
+        with self.probes_paused(machines):
+            self.disturb(machines)
+            for machine in machines:
+                machine.unmount()
+            yield
+            for machine in machines:
+                self.mount(machine)
+
+    # Faults and their ends
+
+    @contextmanager
+    def outage(self, unless: bool = False) -> Iterator[None]:
+        """Calls may wait until the block has ended, and the bricks are back."""
+        self.is_serving = unless
+        yield
+        self.await_service()
+        if not unless:
+            self.served_from = max(self.served_from, self.dead_mount_until and time.monotonic() + DEAD_MOUNT_GRACE_S
+                                   if time.monotonic() < self.dead_mount_until + DEAD_MOUNT_GRACE_S else 0)
+        self.is_serving = True
+
+    def mend(self) -> None:
+        if fault := self.fault:
+            self.note("mending the fault")
+            fault.mend()
+            self.disturbances.update(fault.victims)
+            self.fault = None
+            self.await_service()
+            if self.has_management:
+                self.await_management(self.servers)
+
+    def boot(self, servers: list[Machine]) -> None:
+        for server in servers:
+            server.boot()
+            if self.has_management:
+                server.start_management()
+        for disk in self.disks() if not self.has_management else ():
+            if disk.machine in servers:
+                run(*disk.machine.voldctl("brick", "start", f"{disk.directory}/brick"))
+        for server in servers:
+            eventually(lambda server=server: self.mount(server), poll_s=POLL_S)
+
+    def kill_bricks(self, disks: list[Disk]) -> None:
+        self.note(f"killing {' '.join(disk.brick for disk in disks)}")
+        end_processes(filter(None, (disk.brick_pid() for disk in disks)), signal.SIGKILL)
+
+    def make_room(self) -> None:
+        for server in self.servers:
+            for disk in server.disks if server.is_on else ():
+                disk.remove_ballast()
+        self.full_until = min(self.full_until, time.monotonic() + LACK_LINGERS_S)
+
+    def await_scrubs(self) -> None:
+        """After a power cut, listings are complete only when the scrubs have ended."""
+        def have_ended() -> bool:
+            return not any(brick.get("unclean") for brick in self.ask("volume", "status", VOLUME)["bricks"].values())
+
+        self.await_state("the scrubs end", have_ended)
+
+    def clear_write_errors(self) -> None:
+        """A mount reports a write that a power cut has lost at the next fsync of the file."""
+        for probe in self.probes:
+            with suppress(OSError):
+                probe.step()
+
+    def forget_unlisted_snapshots(self) -> None:
+        listed = {each["name"] for each in self.seen["snapshots"].get("snapshots", [])}
+        self.snapshots = {name: each for name, each in self.snapshots.items() if name in listed}
+
+    # Client work
+
+    def do(self, machine: Machine, chance: random.Random, job: Callable[[Work], Any]) -> Any:
+        return self.lane.submit(job, Work(self, machine, chance)).result()
+
+    def timer(self, machine: Machine) -> Timer:
+        return lambda what: self.watch.timed(machine, what)
+
+    def read(self, machine: Machine, top: str = "/") -> Tree:
+        return read_tree(self.root(machine), self.timer(machine), top)
+
+    def may_be_full(self) -> bool:
+        return time.monotonic() < self.full_until or self.has_full_disk()
+
+    def excuses(self, error: OSError) -> bool:
+        return (error.errno == errno.ENOSPC and self.may_be_full()
+                or error.errno == errno.EDQUOT and time.monotonic() < self.tight_until)
+
+    # What voldctl says
+
+    def voldctl(self, *words: str, kill_when: Callable[[], bool] | None = None, keep_as: str = "") -> Answer | None:
+        """Returns None if the command was killed."""
+        self.note(f"{self.admin}: voldctl {shlex.join(words)}")
+        with subprocess.Popen(self.admin.voldctl("--json", *words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.PIPE, text=True) as process:
+            hang = threading.Timer(HANG_S, self.abort, [f"voldctl {shlex.join(words)} hangs"])
+            hang.start()
+            try:
+                while True:
+                    try:
+                        output, errors = process.communicate(timeout=0.01 if kill_when else None)
+                        break
+                    except subprocess.TimeoutExpired:
+                        if kill_when and kill_when():
+                            process.kill()
+            finally:
+                hang.cancel()
+        if keep_as:
+            (self.work / keep_as).write_text(output)
+        if process.returncode != 0:
+            self.note(f"voldctl {shlex.join(words[:4])} has ended with {process.returncode}: {errors.strip()}")
+        if kill_when and process.returncode == -signal.SIGKILL:
+            return None
+        if process.returncode not in (0, 1, 3):
+            raise Failed(f"voldctl {shlex.join(words)} has ended with {process.returncode}: {errors}")
+        return Answer(process.returncode, json.loads(output), errors.strip())
+
+    def ask(self, *words: str) -> Any:
+        """Runs a command that must not fail."""
+        answer = self.voldctl(*words)
+        if answer.status not in DONE:
+            raise Failed(f"voldctl {shlex.join(words)} has failed: {answer.errors}")
+        return answer.body
+
+    def look(self) -> None:
+        """Asks the cluster for its state. While a fault lasts, a part that gets no answer stays as it was."""
+        questions = {"info": ("volume", "info", VOLUME), "heal": ("volume", "heal", VOLUME, "info"),
+                     "task": ("volume", "status", VOLUME, "tasks"), "snapshots": ("snapshot", "list", VOLUME),
+                     "quotas": ("volume", "quota", VOLUME, "list")}
+        self.seen["info"] = self.ask(*questions.pop("info"))
+        is_moot = {"heal": not self.is_replicated, "snapshots": "features.snapshots" not in self.options,
+                   "quotas": not self.has_quotas, "task": "task" not in self.map}
+        with ThreadPoolExecutor() as pool:
+            answers = {name: pool.submit(self.voldctl, *words) for name, words in questions.items() if not is_moot[name]}
+        for name in questions:
+            answer = answers[name].result() if name in answers else Answer(0, {}, "")
+            if answer.status in DONE:
+                self.seen[name] = answer.body
+            elif not self.fault and name not in ("snapshots", "quotas"):
+                raise Failed(f"voldctl {shlex.join(questions[name])} has failed: {answer.errors}")
+        if self.tight_quotas():
+            self.tight_until = float("inf")
+        else:
+            self.tight_until = min(self.tight_until, time.monotonic() + LACK_LINGERS_S)
+
+    @property
+    def map(self) -> dict:
+        return self.seen["info"]["volumes"][VOLUME]["map"]
+
+    @property
+    def options(self) -> dict[str, str]:
+        return self.map.get("options", {})
+
+    @property
+    def has_quotas(self) -> bool:
+        return self.map.get("quotas", {}).get("enabled", False)
+
+    @property
+    def quotas(self) -> list[dict]:
+        return self.seen.get("quotas", {}).get("quotas", [])
+
+    def tight_quotas(self) -> list[dict]:
+        return [quota for quota in self.quotas if (quota["bytes"]["hard_limit"] or TIGHT_BYTES) < TIGHT_BYTES
+                or (quota["objects"]["hard_limit"] or TIGHT_OBJECTS) < TIGHT_OBJECTS]
+
+    @property
+    def task(self) -> dict:
+        """The latest rebalance or removal, or nothing."""
+        return next(iter(self.seen["task"].get("tasks", {}).get(VOLUME, [])), {})
+
+    def entries(self) -> list[dict]:
+        """Returns the bricks or replica sets that the volume has now."""
+        return [brick for brick in self.map["bricks"] if brick["state"] != "gone"]
+
+    def disks_of(self, entry: dict, with_arbiter: bool = True) -> list[Disk]:
+        disks = {disk.brick: disk for server in self.servers for disk in server.disks}
+        return [disks[f"{each['node']}:{each['path']}"] for each in entry.get("replicas") or [entry]
+                if with_arbiter or not each.get("witness")]
+
+    def disks(self) -> list[Disk]:
+        return [disk for entry in self.entries() for disk in self.disks_of(entry)]
+
+    def has_full_disk(self) -> bool:
+        try:
+            return any(disk.free_share() < FULL_SHARE for disk in self.disks() if disk.machine.is_on)
+        except OSError:  # Another thread is switching the machine off.
+            return "full" in self.conditions
+
+    def has_exhausted_disk(self) -> bool:
+        """A replica on such a disk may leave its set at any time."""
+        return any(disk.free_share() < EXHAUSTED_SHARE for disk in self.disks() if disk.machine.is_on)
+
+    @property
+    def copies(self) -> int:
+        """The bricks of a set, with the arbiter."""
+        return min(len(entry.get("replicas") or [entry]) for entry in self.entries())
+
+    @property
+    def is_replicated(self) -> bool:
+        return any(entry.get("replicas") for entry in self.entries())
+
+    @property
+    def sets(self) -> list[dict]:
+        return self.seen["heal"].get("sets", [])
+
+    def is_healthy(self) -> bool:
+        return all(each["state"] == "healthy" and not any(replica["leaving"] for replica in each["replicas"])
+                   for each in self.sets)
+
+    def await_state(self, what: str, is_reached: Callable[[], bool]) -> None:
+        def check() -> None:
+            self.look()
+            if not is_reached():
+                raise Failed(f"not within {BACKGROUND_S} s: {what}")
+
+        eventually(check, BACKGROUND_S, POLL_S)
+
+    def are_bricks_up(self) -> bool:
+        return all(brick["online"] for brick in self.ask("volume", "status", VOLUME)["bricks"].values())
+
+    def await_service(self) -> None:
+        self.await_state("every brick is up, and every set serves",
+                         lambda: all(each["state"] != "down" for each in self.sets) and self.are_bricks_up())
+
+    def await_health(self) -> None:
+        self.await_state("every brick is up and in sync", lambda: self.is_healthy() and self.are_bricks_up())
+
+    def await_management(self, servers: list[Machine]) -> None:
+        def has_majority(server: Machine) -> None:
+            about = json.loads(run(*server.voldctl("--json", "volume", "list")))["about"]
+            expect(f"(quorum, from_files) on {server}", (about["quorum"], about["from_files"]), (True, False))
+
+        for server in servers:
+            eventually(lambda server=server: has_majority(server), poll_s=POLL_S / 2)

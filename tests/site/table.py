@@ -1,0 +1,106 @@
+"""The table of actions, and the conditions in which they run. The files rows_*.py fill in the rows."""
+
+import random
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from state import Site
+
+AT_LIMIT_BYTES, AT_LIMIT_OBJECTS = 256 << 10, 5
+
+
+@dataclass(frozen=True)
+class Condition:
+    """Something that a long action leaves behind."""
+
+    holds: Callable[[Site], bool]
+    causes: tuple[str, ...]  # the rows that bring it about
+    cures: tuple[str, ...] = ()  # the rows that end it
+    span: int = 0  # It is ended after about so many actions. With 0 it is left alone.
+    excludes: frozenset[str] = frozenset()
+    is_paired: bool = True  # Otherwise it is only something that rows need.
+
+
+def has_fault(name: str) -> Callable[[Site], bool]:
+    return lambda site: site.fault is not None and site.fault.condition == name
+
+
+def is_at_limit(quota: dict) -> bool:
+    return any(quota[kind]["available"] is not None and quota[kind]["available"] < least
+               for kind, least in (("bytes", AT_LIMIT_BYTES), ("objects", AT_LIMIT_OBJECTS)))
+
+
+FAULTS = frozenset({"server-down", "bad-link", "slow-disk"})
+TASKS = frozenset({"rebalance", "leaving"})
+CONDITIONS = {
+    "rebalance": Condition(lambda site: site.task.get("state") == "in progress" and site.task["kind"] != "remove-brick",
+                           ("rebalance-start",), ("rebalance-wait",), 8, TASKS),
+    "leaving": Condition(lambda site: any(entry["state"] == "leaving" for entry in site.entries()),
+                         ("remove-brick-start",), ("remove-brick-commit",), 7, TASKS),
+    "heal": Condition(lambda site: not site.fault and not site.is_healthy(), ("new-disk",), ("heal-wait",), 4, FAULTS),
+    "full": Condition(Site.has_full_disk, ("fill-space", "fill-inodes"), ("free-disks",), 12, frozenset({"old"})),
+    "quota": Condition(lambda site: any(map(is_at_limit, site.quotas)), ("quota-tighten",), ("quota-lift",), 12),
+    "snapshots": Condition(lambda site: bool(site.snapshots), ("snapshot-create",), ("snapshot-delete-all",)),
+    # A server cannot go back to the previous release, so only the site's shape causes this one.
+    "old": Condition(lambda site: any(server.build is not site.build for server in site.servers), (),
+                     ("update-server",), 45, frozenset({"full"})),
+    "server-down": Condition(has_fault("server-down"), ("power-cut", "freeze"), ("mend",), 4, FAULTS | {"heal"}),
+    "bad-link": Condition(has_fault("bad-link"), ("cut-link", "drop-large-frames"), ("mend",), 4, FAULTS | {"heal"}),
+    "slow-disk": Condition(has_fault("slow-disk"), ("slow-disk",), ("mend",), 3, FAULTS | {"heal"}),
+    "no-management": Condition(lambda site: not site.has_management, ("kill-management",),
+                               ("start-management",), 6),
+    "clock": Condition(lambda site: any(machine.clock_offset_s for machine in site.machines), ("step-clock",),
+                       ("set-clock",), 20, is_paired=False),
+    "several-sets": Condition(lambda site: len(site.entries()) > 1, ("add-brick",), is_paired=False),
+    "quotas": Condition(lambda site: site.has_quotas, ("quota-limit",), is_paired=False),
+    "replicas": Condition(lambda site: site.is_replicated, (), is_paired=False),
+}
+
+
+@dataclass(frozen=True)
+class Row:
+    name: str
+    act: Callable[[Site, random.Random], None]
+    weight: float
+    verbs: frozenset[str]
+    needs: frozenset[str]
+    unless: frozenset[str]
+    when: Callable[[Site], bool]
+    refused_in: frozenset[str]
+    beside_work: bool
+
+    def is_possible(self, site: Site) -> bool:
+        return self.needs <= site.conditions and not self.unless & site.conditions and self.when(site)
+
+    def can_meet(self, condition: str) -> bool:
+        return condition not in self.unless and not any(
+            condition in CONDITIONS[need].excludes - {need} for need in self.needs)
+
+
+ROWS: dict[str, Row] = {}
+# Any command may be refused in these.
+OUTAGES = FAULTS | {"heal", "no-management"}
+
+
+def row(weight: float = 1, verbs: Iterable[str] = (), needs: Iterable[str] = (), unless: Iterable[str] = (),
+        when: Callable[[Site], bool] = lambda site: True, refused_in: Iterable[str] = (), beside_work: bool = True):
+    """Makes a function a row, named like the function. The function changes the model as it changes the site, and draws
+    all its choices from its second argument.
+
+    weight: how often it is chosen, once all its pairs have been reached
+    verbs: the verbs of voldctl that it covers
+    needs, unless, when: the conditions that it needs, those that forbid it, and any further prerequisite
+    refused_in: the conditions in which its commands may be refused, besides OUTAGES
+    beside_work: a user works meanwhile, so the row itself must not use the tree
+    """
+    def add(act: Callable[[Site, random.Random], None]):
+        name = act.__name__.replace("_", "-")
+        ROWS[name] = Row(name, act, weight, frozenset(verbs), frozenset(needs), frozenset(unless), when,
+                         OUTAGES | frozenset(refused_in), beside_work)
+        return act
+
+    return add
+
+
+def observe(site: Site) -> None:
+    site.conditions = {name for name, condition in CONDITIONS.items() if condition.holds(site)}

@@ -1,0 +1,158 @@
+"""Runs actions on a site, ends its faults, and makes the last checks."""
+
+import os
+import random
+import sys
+import threading
+import time
+import traceback
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import rows_bricks
+import rows_clients  # noqa: F401
+import rows_faults
+import rows_settings  # noqa: F401
+import rows_snapshots
+from harness.builds import Build
+from harness.checks import Failed, eventually, expect
+from planner import Pair, Planner, pairs_of
+from shapes import Action, Shape, save_list
+from state import VOLUME, Site
+from table import ROWS, observe
+from verdicts import check_bricks, check_list, check_no_crash, check_quotas, check_tree
+from work import ALL_STEPS, Work
+
+STEPS_BESIDE_MAX = 40
+STEP_PAUSE_S = 0.05  # The user's steps are spread over the action.
+
+
+@dataclass
+class Trial:
+    """With `given`, it runs those actions. Otherwise it plans actions for `seconds`. The files `actions` and `pairs` in
+    `work` always hold what it has done."""
+
+    work: Path
+    shape: Shape
+    build: Build
+    old_build: Build | None
+    given: list[Action] | None
+    seconds: float
+    reached: set[Pair]
+
+    def run(self) -> int:
+        self.done: list[Action] = []
+        self.ending = threading.Lock()
+        save_list(self.work / "actions", self.shape, self.done)
+        try:
+            self.site = Site(self.work, self.shape, self.build, self.old_build, self.abort)
+            self.site.install()
+            self.look()
+            for action in self.planned() if self.given is None else self.given:
+                self.perform(action)
+            self.tell("the faults end")
+            self.finish()
+        except Failed as error:
+            self.abort(str(error))
+        except Exception:
+            self.abort(traceback.format_exc())
+        self.tell(f"passed; the longest wait of a call was {self.site.watch.longest_s:.1f} s")
+        return 0
+
+    def abort(self, reason: str) -> None:
+        """Any thread may call this. Other threads may hang in a mount, so it ends the process."""
+        with self.ending:
+            print(f"FAILED: {reason}", file=sys.stderr, flush=True)
+            (self.work / "reason").write_text(reason)
+            with suppress(Exception):  # The site may not exist yet, and the first failure is the one that counts.
+                self.site.note(f"FAILED: {reason}")
+                self.site.voldctl("get-state", keep_as="state.json")
+                self.site.voldctl("status", keep_as="status.json")
+            os._exit(1)
+
+    def tell(self, text: str) -> None:
+        print(f"{time.monotonic() - self.site.begun:6.1f} {text}", flush=True)
+        self.site.note(f"== {text}")
+
+    def planned(self) -> Iterable[Action]:
+        deadline = time.monotonic() + self.seconds
+        for action in Planner(self.site, self.reached).actions():
+            if time.monotonic() >= deadline:
+                return
+            yield action
+
+    def look(self) -> None:
+        self.site.look()
+        check_list(self.site)
+        observe(self.site)
+
+    def perform(self, action: Action) -> None:
+        site, chance = self.site, random.Random(action.seed)
+        if not (row := ROWS.get(action.row)):
+            raise Failed(f"the table has no row {action.row}")
+        if not row.is_possible(site):
+            return self.tell(f"{action} is not possible in {sorted(site.conditions)}")
+        self.tell(f"{action} [{' '.join(sorted(site.conditions))}]")
+        self.done.append(action)
+        save_list(self.work / "actions", self.shape, self.done)
+        pairs = pairs_of(row, site.conditions)
+        site.may_be_refused = bool(row.refused_in & site.conditions)
+        if row.beside_work:
+            self.act_beside_work(row.act, chance)
+        else:
+            row.act(site, chance)
+        self.look()
+        self.reached |= pairs
+        (self.work / "pairs").write_text("".join(f"{name} {condition}\n" for name, condition in self.reached))
+
+    def act_beside_work(self, act, chance: random.Random) -> None:
+        site, is_over = self.site, threading.Event()
+
+        def keep_working(work: Work) -> None:
+            try:
+                for _ in range(STEPS_BESIDE_MAX):
+                    work.repeat(ALL_STEPS, 1)
+                    if is_over.wait(STEP_PAUSE_S):
+                        return
+            except Exception as error:
+                self.abort(str(error) if isinstance(error, Failed) else traceback.format_exc())
+
+        site.user = chance.choice(site.usable())
+        working = site.lane.submit(keep_working, Work(site, site.user, random.Random(chance.random())))
+        act(site, chance)
+        is_over.set()
+        working.result()
+        site.user = None
+
+    def finish(self) -> None:
+        site, chance = self.site, random.Random(self.shape.seed)
+        site.may_be_refused = False
+        site.mend()
+        site.make_room()
+        rows_faults.set_clock(site, chance)
+        if not site.has_management:
+            rows_faults.start_management(site, chance)
+        site.await_health()
+        site.release(site.machines)
+        self.look()
+        if "snapshot.keep" in site.options:
+            site.ask("snapshot", "config", VOLUME, "keep", "off")
+        rows_snapshots.check_all(site)
+        if "leaving" in site.conditions:
+            rows_bricks.remove_brick_commit(site, chance)
+        site.await_state("the rebalance ends", lambda: site.task.get("state") != "in progress")
+        self.look()
+        self.tell("the last checks")
+        for machine in site.machines:
+            check_tree(site, machine)
+        check_quotas(site)
+        with site.probes_paused():
+            for machine in site.machines:
+                machine.unmount()
+        site.await_health()
+        site.ask("volume", "stop", VOLUME)
+        eventually(lambda: expect("the running bricks", [disk.brick for disk in site.disks() if disk.brick_pid()], []))
+        check_no_crash(site)
+        check_bricks(site)

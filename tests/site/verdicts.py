@@ -1,0 +1,123 @@
+"""Checks 1, 2 and 5: the files, the snapshots, and the state in which the faults leave the bricks."""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from harness.checks import Failed, eventually, expect, run
+from machines import MIB, Machine
+from model import Tree, expect_diff, read_tree
+from quota.quota_site import SLACK, expect_between, walk
+from state import DONE, POLL_S, VOLUME, Site, Snapshot
+
+CRASH = re.compile(r"brick_died .*signal=(?!9\b|15\b)|CHECK failed|terminate called")
+
+
+def check_tree(site: Site, machine: Machine, top: str = "/") -> None:
+    try:
+        found = site.read(machine, top)
+        for probe in site.probes:
+            with site.watch.timed(machine, "reading a probe's file"):
+                probe.expect_counter(site.root(machine))
+    except OSError as error:
+        raise Failed(f"check 1: the tree cannot be read on {machine}: {error}") from error
+    expect(f"check 1: the tree on {machine}", found.with_numbers(top), site.tree.with_numbers(top))
+
+
+def is_automatic(name: str) -> bool:
+    """The schedule deletes such a snapshot when it likes."""
+    return name.startswith("auto_")
+
+
+def check_list(site: Site) -> None:
+    """Compares the snapshots that Site.look() has found with the model, and takes in those of the schedule."""
+    answer = site.seen.get("snapshots", {})
+    if not answer.get("about", {}).get("complete"):
+        return
+    listed = {each["name"]: each for each in answer["snapshots"]}
+    expect("check 2: the broken snapshots", [name for name, each in listed.items() if each["broken"]], [])
+    expect("check 2: the snapshots that have gone",
+           [name for name in site.snapshots if name not in listed and not is_automatic(name)], [])
+    site.snapshots = {name: site.snapshots.get(name) or Snapshot(None) for name in listed}
+
+
+@contextmanager
+def unless_deleted(site: Site, *names: str) -> Iterator[None]:
+    try:
+        yield
+    except (OSError, Failed) as error:
+        site.look()
+        listed = {each["name"] for each in site.seen["snapshots"]["snapshots"]}
+        if not any(is_automatic(name) and name not in listed for name in names):
+            raise Failed(f"check 2: snapshot {' and '.join(names)}: {error}") from error
+
+
+def check_snapshot(site: Site, machine: Machine, name: str, top: str = "/", root: Path | None = None) -> None:
+    """`root` is a mount of the snapshot. Without it, the snapshot is read below .snaps."""
+    snapshot = site.snapshots[name]
+    with unless_deleted(site, name):
+        place = root or site.root(machine) / ".snaps" / name
+        found = read_tree(place, site.timer(machine), top if snapshot.tree else "/")
+        if snapshot.tree is None:
+            snapshot.tree, snapshot.has_numbers = found, root is not None
+        view = Tree.with_numbers if root and snapshot.has_numbers else Tree.with_links
+        expect(f"its tree on {machine}", view(found, top), view(snapshot.tree, top))
+        for probe, possible in snapshot.counters.items():
+            with site.watch.timed(machine, "reading a probe's file"):
+                counter = probe.read(place)
+            expect(f"whether the counter {counter} of {probe.machine} is in {possible}", counter in possible, True)
+            snapshot.counters[probe] = range(counter, counter + 1)
+
+
+def known_snapshots(site: Site) -> list[str]:
+    """Returns those whose tree the model has with its inode numbers, the oldest first."""
+    return [name for name, each in site.snapshots.items() if each.tree and each.has_numbers]
+
+
+def check_diff(site: Site, older: str, newer: str) -> None:
+    with unless_deleted(site, older, newer):
+        answer = site.voldctl("snapshot", "diff", f"{VOLUME}@{older}", f"{VOLUME}@{newer}")
+        if answer.status in DONE:
+            expect_diff(site.snapshots[older].tree, site.snapshots[newer].tree, answer.body["changes"])
+        elif site.fault is None:
+            raise Failed(f"diff has failed: {answer.errors}")
+
+
+def check_quotas(site: Site) -> None:
+    """REQUIRES: no file is held open, and nothing is moving."""
+    def equal_walks() -> None:
+        answer = site.ask("volume", "quota", VOLUME, "list")
+        expect("check 5: the quotas' doubts", [answer[key] for key in ("silent", "counting")], [[], False])
+        for quota in answer["quotas"]:
+            path = quota["path"]
+            if path.startswith("id:"):
+                raise Failed(f"check 5: the quota {path} has no path")
+            found = walk(site.root(site.admin) / path[1:])
+            inside = set(site.tree.below(path))
+            shared = {number for name, number in site.tree.names.items() if name not in inside}
+            expect_between(f"check 5: the quota of {path}", (quota["bytes"]["used"], quota["objects"]["used"]),
+                           [each for each in found if each.st_ino not in shared], found,
+                           MIB if site.shape.fs == "xfs" else SLACK)  # xfs allocates blocks ahead of a write.
+
+    if site.has_quotas:
+        with site.probes_paused():
+            eventually(equal_walks, poll_s=POLL_S)
+
+
+def check_bricks(site: Site) -> None:
+    """REQUIRES: the volume is stopped."""
+    bricks = []
+    for number, disk in enumerate(site.disks()):
+        run("mount", "--mkdir", disk.device, site.work / f"disks/{number}")
+        bricks.append(site.work / f"disks/{number}/brick")
+    try:
+        run(site.build.bin / "voldcheck", *(["--compare"] if site.is_replicated else []), *bricks)
+    except Failed as error:
+        raise Failed(f"check 5: {error}") from error
+
+
+def check_no_crash(site: Site) -> None:
+    for log in site.work.glob("*/**/*.log"):
+        if log.relative_to(site.work).parts[0] != "disks":
+            expect(f"the crashes in {log}", CRASH.findall(log.read_text(errors="replace")), [])
