@@ -8,11 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from findings import Findings
 from harness import sandbox
 from machines import Machine
 
 WAIT_MAX_S = 10  # while the client reaches a healthy majority of each set
-HANG_S = 150  # in any case
+HANG_S = 60  # The test ends if a call waits so long.
+HANG_ANYWAY_S = 300  # The same, if the call has had to wait for a fault.
 TICK_S = 0.25
 IDLE_MIN = 0.1  # With less idle time than this, the test's own machine is too busy to judge a wait.
 BUSY_WEIGHT = 0.25  # Such time counts only in part.
@@ -44,10 +46,10 @@ def cpu_ticks() -> tuple[int, int]:
 
 
 class Watch:
-    """`is_served` says whether a machine's calls must be answered now. `abort` ends the test."""
+    """`is_served` says whether a machine's calls must be answered now."""
 
-    def __init__(self, is_served: Callable[[Machine], bool], abort: Callable[[str], None]) -> None:
-        self.is_served, self.abort = is_served, abort
+    def __init__(self, is_served: Callable[[Machine], bool], findings: Findings) -> None:
+        self.is_served, self.findings = is_served, findings
         self.calls: set[Call] = set()
         self.longest_s = 0.0
         threading.Thread(target=self.watch, daemon=True).start()
@@ -60,6 +62,8 @@ class Watch:
             yield
         finally:
             self.calls.remove(call)
+            if call.waited_s > WAIT_MAX_S:
+                self.findings.add(f"check 4: {what} on {machine} has waited for {time.monotonic() - call.begun:.1f} s")
 
     def watch(self) -> None:
         idle, whole = cpu_ticks()
@@ -72,5 +76,5 @@ class Watch:
                 if self.is_served(call.machine):
                     call.waited_s += min(age_s, TICK_S) * (BUSY_WEIGHT if is_busy else 1)
                 self.longest_s = max(self.longest_s, call.waited_s)
-                if call.waited_s > WAIT_MAX_S or age_s > HANG_S:
-                    self.abort(f"check 4: {call.what} on {call.machine} has had no answer for {age_s:.0f} s")
+                if call.waited_s > HANG_S or age_s > HANG_ANYWAY_S:
+                    self.findings.abort(f"check 4: {call.what} on {call.machine} has had no answer for {age_s:.0f} s")

@@ -12,7 +12,7 @@ from table import CONDITIONS, ROWS, Row
 Pair = tuple[str, str]
 AIMED_SHARE = 0.35  # of the choices begin with a pair, and bring about its condition
 NEW_PAIR_WEIGHT = 1.5
-PREPARATIONS_MAX = 4
+PREPARATIONS_MAX = 5
 
 
 def pairs_of(row: Row, conditions) -> set[Pair]:
@@ -41,7 +41,7 @@ class Planner:
                        if 0 < CONDITIONS[name].span < self.ages[name] * self.chance.uniform(0.6, 1.4)]
             if overdue:
                 name = self.chance.choice(overdue)
-                self.ages[name] = CONDITIONS[name].span // 2  # Its cure may be impossible for now.
+                self.ages[name] = 0  # Its cure may be refused for now.
                 rows = self.way_to(ROWS[CONDITIONS[name].cures[0]])
             elif self.chance.random() < AIMED_SHARE and (pair := self.pair_to_aim_at()):
                 rows = self.way_to(ROWS[pair[0]], pair[1])
@@ -59,8 +59,8 @@ class Planner:
 
     def pair_to_aim_at(self) -> Pair | None:
         def can_hold(name: str) -> bool:
-            return name in self.site.conditions or any(
-                ROWS[cause].when(self.site) and all(map(can_hold, ROWS[cause].needs)) for cause in CONDITIONS[name].causes)
+            return name in self.site.conditions or CONDITIONS[name].is_attainable(self.site) and any(
+                ROWS[row].when(self.site) and all(map(can_hold, ROWS[row].needs)) for row in CONDITIONS[name].causes)
 
         pairs = [(row, name) for row, name in sorted(possible_pairs() - self.reached)
                  if ROWS[row].when(self.site) and all(map(can_hold, {name, *ROWS[row].needs}))]
@@ -69,24 +69,21 @@ class Planner:
     def way_to(self, goal: Row, *wanted: str) -> Iterator[Row]:
         """Yields the rows that prepare the goal, and then the goal if it has become possible. The wanted conditions
         come last, because some last only for a moment."""
-        for _ in range(PREPARATIONS_MAX):
-            if not (step := self.preparation(goal, wanted)):
-                break
+        taken: list[Row] = []
+        while len(taken) < PREPARATIONS_MAX and (step := self.preparation(goal, wanted)) and step not in taken:
+            taken.append(step)
             yield step
         if goal.is_possible(self.site):
             yield goal
 
     def preparation(self, goal: Row, wanted: tuple[str, ...] = (), depth: int = 0) -> Row | None:
+        """Returns the next row on the way to the goal, or None if there is none."""
         present = self.site.conditions
-        names = [CONDITIONS[name].cures for name in sorted(goal.unless & present)]
-        names += [CONDITIONS[name].causes for name in (*sorted(goal.needs), *wanted) if name not in present]
-        rows = [ROWS[name] for name in (names[0] if names else ()) if ROWS[name].when(self.site)]
+        missing = [name for name in (*sorted(goal.needs), *wanted) if name not in present]
+        unwanted = goal.unless.union(*(CONDITIONS[name].hindered_by for name in missing)) & present
+        choices = [CONDITIONS[name].cures for name in sorted(unwanted)] + [CONDITIONS[name].causes for name in missing]
+        rows = [ROWS[name] for name in (choices[0] if choices else ()) if ROWS[name].when(self.site)]
         if not rows or depth > PREPARATIONS_MAX:
             return None
         row = self.chance.choice(rows)
-        # A cause that would be refused brings nothing about.
-        obstacles = [CONDITIONS[name].cures[0] for name in sorted(row.refused_in & present - {"full", *wanted})
-                     if row.verbs and depth == 0]
-        if obstacles and ROWS[obstacles[0]].is_possible(self.site):
-            return ROWS[obstacles[0]]
         return row if row.is_possible(self.site) else self.preparation(row, (), depth + 1)

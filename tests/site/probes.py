@@ -80,6 +80,6 @@ class Probe:
                 except OSError as error:
                     is_disturbed = disturbances != self.site.disturbances[self.machine] or self.site.may_lose_writes
                     if not is_disturbed and not (error.errno == errno.ENOSPC and self.site.may_be_full()):
-                        self.site.abort(f"the probe on {self.machine} has failed: {traceback.format_exc(-1)}")
-                except Exception:
-                    self.site.abort(f"the probe on {self.machine} has failed: {traceback.format_exc(-1)}")
+                        self.site.findings.add(f"the probe on {self.machine} has failed: {traceback.format_exc(-1)}")
+                except Exception as error:
+                    self.site.findings.abort(error)

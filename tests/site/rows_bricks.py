@@ -123,7 +123,7 @@ def remove_brick_commit(site: Site, chance: random.Random) -> None:
     if not commit(may_be_refused=not is_complete or "features.snapshots" in site.options):
         if not is_complete and not site.fault:
             remove_brick_stop(site, chance)
-        elif is_complete:
+        elif is_complete and site.has_management:
             for name in site.snapshots:
                 check_snapshot(site, site.admin, name)
             commit("force", may_be_refused=False)

@@ -11,13 +11,12 @@ from collections.abc import Callable, Iterable
 from benchmark.disk import end_processes
 from harness.checks import run
 from machines import MIB, Machine
-from state import Fault, Site
+from state import DEAD_MOUNT_GRACE_S, Fault, Site
 from table import FAULTS, row
 from verdicts import check_tree
 
 OUTAGE_S = (1, 7)
 # These waits are in the manual.
-DEAD_MOUNT_GRACE_S = 20  # A brick restarts while a mount is dead or frozen.
 SLOW_PRIMARY_S = 15
 ALL_LOST_POWER_S = 30
 

@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from benchmark.disk import end_processes
-from calls import HANG_S, Watch, start_lane
+from calls import HANG_ANYWAY_S, Watch, start_lane
+from findings import Findings
 from harness.builds import Build
 from harness.checks import Failed, eventually, expect, run
 from harness.network import Link, Network
@@ -30,13 +31,13 @@ from work import HOMES, Work
 VOLUME = "vol"
 DONE = (0, 3)
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
-BACKGROUND_S = 240  # for a heal, a rebalance or a count
+BACKGROUND_S = 150  # for a heal, a rebalance or a count
 FULL_SHARE = 0.15  # A disk with less than this free is nearly full.
 EXHAUSTED_SHARE = 0.03
 LACK_LINGERS_S = 10  # A brick may take so long to notice that there is room again.
 TIGHT_BYTES, TIGHT_OBJECTS = 1 << 30, 100_000  # Client work cannot reach a higher limit.
 FILES_PER_HOME = 50
-DEAD_MOUNT_GRACE_S = 20
+DEAD_MOUNT_GRACE_S = 20  # A brick that restarts waits so long for a mount that is dead.
 
 
 @dataclass
@@ -65,9 +66,8 @@ class Answer:
 
 
 class Site:
-    def __init__(self, work: Path, shape: Shape, build: Build, old_build: Build | None,
-                 abort: Callable[[str], None]) -> None:
-        self.work, self.shape, self.build, self.abort = work, shape, build, abort
+    def __init__(self, work: Path, shape: Shape, build: Build, old_build: Build | None, findings: Findings) -> None:
+        self.work, self.shape, self.build, self.findings = work, shape, build, findings
         self.begun = time.monotonic()
         self.notes = open(work / "notes.log", "w", buffering=1)
         self.disturbances: collections.Counter[Machine] = collections.Counter()
@@ -98,7 +98,7 @@ class Site:
         self.slow_server = self.servers[shape.seed % SERVERS]  # Only its disks can be made slow.
         self.lane = start_lane()  # of all client work
         self.probes = [Probe(self, machine) for machine in self.machines]
-        self.watch = Watch(self.is_served, abort)
+        self.watch = Watch(self.is_served, findings)
 
     def install(self) -> None:
         """Makes the cluster and the volume, and gives the users their first files."""
@@ -211,11 +211,11 @@ class Site:
     def outage(self, unless: bool = False) -> Iterator[None]:
         """Calls may wait until the block has ended, and the bricks are back."""
         self.is_serving = unless
+        begun = time.monotonic()
         yield
         self.await_service()
-        if not unless:
-            self.served_from = max(self.served_from, self.dead_mount_until and time.monotonic() + DEAD_MOUNT_GRACE_S
-                                   if time.monotonic() < self.dead_mount_until + DEAD_MOUNT_GRACE_S else 0)
+        if not unless and begun < self.dead_mount_until:
+            self.allow_wait(DEAD_MOUNT_GRACE_S)
         self.is_serving = True
 
     def mend(self) -> None:
@@ -291,7 +291,7 @@ class Site:
         self.note(f"{self.admin}: voldctl {shlex.join(words)}")
         with subprocess.Popen(self.admin.voldctl("--json", *words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True) as process:
-            hang = threading.Timer(HANG_S, self.abort, [f"voldctl {shlex.join(words)} hangs"])
+            hang = threading.Timer(HANG_ANYWAY_S, self.findings.abort, [f"voldctl {shlex.join(words)} hangs"])
             hang.start()
             try:
                 while True:
@@ -311,6 +311,9 @@ class Site:
             return None
         if process.returncode not in (0, 1, 3):
             raise Failed(f"voldctl {shlex.join(words)} has ended with {process.returncode}: {errors}")
+        if not output.startswith("{"):
+            self.findings.add(f"voldctl --json {shlex.join(words)} has printed more than JSON: {output[:200]}")
+            output = output[output.find("\n{"):]
         return Answer(process.returncode, json.loads(output), errors.strip())
 
     def ask(self, *words: str) -> Any:

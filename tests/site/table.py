@@ -17,12 +17,15 @@ class Condition:
     causes: tuple[str, ...]  # the rows that bring it about
     cures: tuple[str, ...] = ()  # the rows that end it
     span: int = 0  # It is ended after about so many actions. With 0 it is left alone.
-    excludes: frozenset[str] = frozenset()
+    excludes: frozenset[str] = frozenset()  # the conditions that cannot hold beside it
+    hindered_by: frozenset[str] = frozenset()  # the conditions in which its causes fail
+    is_attainable: Callable[[Site], bool] = lambda site: True
     is_paired: bool = True  # Otherwise it is only something that rows need.
 
 
-def has_fault(name: str) -> Callable[[Site], bool]:
-    return lambda site: site.fault is not None and site.fault.condition == name
+def lasting_fault(name: str, *causes: str) -> Condition:
+    return Condition(lambda site: site.fault is not None and site.fault.condition == name, causes, ("mend",), 4,
+                     FAULTS | {"heal"}, frozenset({"heal"}), lambda site: site.is_replicated and site.copies == 3)
 
 
 def is_at_limit(quota: dict) -> bool:
@@ -32,27 +35,29 @@ def is_at_limit(quota: dict) -> bool:
 
 FAULTS = frozenset({"server-down", "bad-link", "slow-disk"})
 TASKS = frozenset({"rebalance", "leaving"})
+OUTAGES = FAULTS | {"heal", "no-management"}  # Any command may be refused in these.
 CONDITIONS = {
     "rebalance": Condition(lambda site: site.task.get("state") == "in progress" and site.task["kind"] != "remove-brick",
-                           ("rebalance-start",), ("rebalance-wait",), 8, TASKS),
+                           ("rebalance-start",), ("rebalance-wait",), 8, TASKS, TASKS | OUTAGES - {"heal"}),
     "leaving": Condition(lambda site: any(entry["state"] == "leaving" for entry in site.entries()),
-                         ("remove-brick-start",), ("remove-brick-commit",), 7, TASKS),
+                         ("remove-brick-start",), ("remove-brick-commit",), 8, TASKS, TASKS | OUTAGES - {"heal"}),
     "heal": Condition(lambda site: not site.fault and not site.is_healthy(), ("new-disk",), ("heal-wait",), 4, FAULTS),
     "full": Condition(Site.has_full_disk, ("fill-space", "fill-inodes"), ("free-disks",), 12, frozenset({"old"})),
-    "quota": Condition(lambda site: any(map(is_at_limit, site.quotas)), ("quota-tighten",), ("quota-lift",), 12),
+    "quota": Condition(lambda site: any(map(is_at_limit, site.quotas)), ("quota-tighten",), ("quota-lift",), 12,
+                       hindered_by=frozenset({"no-management"})),
     "snapshots": Condition(lambda site: bool(site.snapshots), ("snapshot-create",), ("snapshot-delete-all",)),
     # A server cannot go back to the previous release, so only the site's shape causes this one.
     "old": Condition(lambda site: any(server.build is not site.build for server in site.servers), (),
                      ("update-server",), 45, frozenset({"full"})),
-    "server-down": Condition(has_fault("server-down"), ("power-cut", "freeze"), ("mend",), 4, FAULTS | {"heal"}),
-    "bad-link": Condition(has_fault("bad-link"), ("cut-link", "drop-large-frames"), ("mend",), 4, FAULTS | {"heal"}),
-    "slow-disk": Condition(has_fault("slow-disk"), ("slow-disk",), ("mend",), 3, FAULTS | {"heal"}),
-    "no-management": Condition(lambda site: not site.has_management, ("kill-management",),
-                               ("start-management",), 6),
+    "server-down": lasting_fault("server-down", "power-cut", "freeze"),
+    "bad-link": lasting_fault("bad-link", "cut-link", "drop-large-frames"),
+    "slow-disk": lasting_fault("slow-disk", "slow-disk"),
+    "no-management": Condition(lambda site: not site.has_management, ("kill-management",), ("start-management",), 6),
     "clock": Condition(lambda site: any(machine.clock_offset_s for machine in site.machines), ("step-clock",),
                        ("set-clock",), 20, is_paired=False),
-    "several-sets": Condition(lambda site: len(site.entries()) > 1, ("add-brick",), is_paired=False),
-    "quotas": Condition(lambda site: site.has_quotas, ("quota-limit",), is_paired=False),
+    "several-sets": Condition(lambda site: len(site.entries()) > 1, ("add-brick",), hindered_by=OUTAGES,
+                              is_paired=False),
+    "quotas": Condition(lambda site: site.has_quotas, ("quota-limit",), hindered_by=OUTAGES, is_paired=False),
     "replicas": Condition(lambda site: site.is_replicated, (), is_paired=False),
 }
 
@@ -78,8 +83,6 @@ class Row:
 
 
 ROWS: dict[str, Row] = {}
-# Any command may be refused in these.
-OUTAGES = FAULTS | {"heal", "no-management"}
 
 
 def row(weight: float = 1, verbs: Iterable[str] = (), needs: Iterable[str] = (), unless: Iterable[str] = (),

@@ -1,13 +1,9 @@
 """Runs actions on a site, ends its faults, and makes the last checks."""
 
-import os
 import random
-import sys
 import threading
 import time
-import traceback
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +12,7 @@ import rows_clients  # noqa: F401
 import rows_faults
 import rows_settings  # noqa: F401
 import rows_snapshots
+from findings import Findings
 from harness.builds import Build
 from harness.checks import Failed, eventually, expect
 from planner import Pair, Planner, pairs_of
@@ -41,36 +38,28 @@ class Trial:
     given: list[Action] | None
     seconds: float
     reached: set[Pair]
+    findings: Findings
 
     def run(self) -> int:
         self.done: list[Action] = []
-        self.ending = threading.Lock()
         save_list(self.work / "actions", self.shape, self.done)
         try:
-            self.site = Site(self.work, self.shape, self.build, self.old_build, self.abort)
+            self.site = Site(self.work, self.shape, self.build, self.old_build, self.findings)
+            self.findings.note, self.findings.keep_evidence = self.site.note, self.keep_evidence
             self.site.install()
             self.look()
             for action in self.planned() if self.given is None else self.given:
                 self.perform(action)
             self.tell("the faults end")
             self.finish()
-        except Failed as error:
-            self.abort(str(error))
-        except Exception:
-            self.abort(traceback.format_exc())
-        self.tell(f"passed; the longest wait of a call was {self.site.watch.longest_s:.1f} s")
-        return 0
+        except Exception as error:
+            self.findings.abort(error)
+        self.tell(f"{self.findings.count} failure(s); the longest wait of a call was {self.site.watch.longest_s:.1f} s")
+        return 1 if self.findings.count else 0
 
-    def abort(self, reason: str) -> None:
-        """Any thread may call this. Other threads may hang in a mount, so it ends the process."""
-        with self.ending:
-            print(f"FAILED: {reason}", file=sys.stderr, flush=True)
-            (self.work / "reason").write_text(reason)
-            with suppress(Exception):  # The site may not exist yet, and the first failure is the one that counts.
-                self.site.note(f"FAILED: {reason}")
-                self.site.voldctl("get-state", keep_as="state.json")
-                self.site.voldctl("status", keep_as="status.json")
-            os._exit(1)
+    def keep_evidence(self) -> None:
+        self.site.voldctl("status", keep_as="status.json")
+        self.site.voldctl("volume", "status", VOLUME, keep_as="bricks.json")
 
     def tell(self, text: str) -> None:
         print(f"{time.monotonic() - self.site.begun:6.1f} {text}", flush=True)
@@ -117,7 +106,7 @@ class Trial:
                     if is_over.wait(STEP_PAUSE_S):
                         return
             except Exception as error:
-                self.abort(str(error) if isinstance(error, Failed) else traceback.format_exc())
+                self.findings.abort(error)
 
         site.user = chance.choice(site.usable())
         working = site.lane.submit(keep_working, Work(site, site.user, random.Random(chance.random())))

@@ -1,0 +1,43 @@
+"""Collects the failures of a run, from any thread."""
+
+import os
+import signal
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import NoReturn
+
+from harness.checks import Failed
+
+
+class Findings:
+    """The file `reason` in `work` gets the last failure. With `pauses`, a failed site keeps running."""
+
+    def __init__(self, work: Path, pauses: bool) -> None:
+        self.work, self.pauses, self.count = work, pauses, 0
+        self.note: Callable[[str], None] = lambda text: None
+        self.keep_evidence: Callable[[], None] = lambda: None
+        self.ending = threading.Lock()
+
+    def add(self, reason: str) -> None:
+        """Records a failure after which the model is still right, so that the run can go on and find more."""
+        self.count += 1
+        print(f"FAILED: {reason}", file=sys.stderr, flush=True)
+        self.note(f"FAILED: {reason}")
+        (self.work / "reason").write_text(reason)
+
+    def abort(self, reason: str | Exception) -> NoReturn:
+        """Ends the process, because other threads may hang in a mount."""
+        if not isinstance(reason, str | Failed):
+            reason = "".join(traceback.format_exception(reason, limit=-4))
+        with self.ending:
+            self.add(str(reason))
+            with suppress(Exception):  # The site may be in any state, and the first failure is the one that counts.
+                self.keep_evidence()
+            if self.pauses:
+                print("The site keeps running until the test is interrupted.", file=sys.stderr, flush=True)
+                signal.pause()
+            os._exit(1)
