@@ -8,8 +8,6 @@
 #include <cerrno>
 #include <cstring>
 
-#include <spdlog/spdlog.h>
-
 #include "brick/client/connection.h"
 #include "dht/components.h"
 #include "dht/util/by_id.h"
@@ -70,7 +68,6 @@ Explained<FoundRoot> find_volume_root(const std::string& map_file) {
     return explain("No brick of volume " + map->name +
                    " answers, and the others know what was on this one: start the volume first.");
   }
-  spdlog::set_level(spdlog::level::off);  // the volume's log is a mount's
   dht::VolumeOptions options;
   options.client.client = wire::client_without_cache();
   options.on_brick_down = client::OnBrickDown::kError;

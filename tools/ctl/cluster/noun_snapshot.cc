@@ -1,5 +1,3 @@
-#include <spdlog/spdlog.h>
-
 #include "tools/ctl/cluster/snapshots/catalog.h"
 #include "tools/ctl/cluster/snapshots/snapshot_verbs.h"
 
@@ -92,7 +90,6 @@ std::vector<Verb> glusterfs_snapshot_verbs() {
 // Puts the verb's name before its errors.
 Verb with_snapshot_title(Verb verb) {
   verb.run = [title = "snapshot " + verb.name, run = verb.run](const Place& place, const VerbLine& line) {
-    spdlog::set_level(spdlog::level::off);  // a volume's log is meant for mounts
     return run(place, line).map_error([&](const std::string& why) {
       return why.starts_with(title) ? why : title + ": failed: " + why;
     });

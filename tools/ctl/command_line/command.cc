@@ -1,5 +1,7 @@
 #include "tools/ctl/command.h"
 
+#include <spdlog/spdlog.h>
+
 #include <filesystem>
 #include <iostream>
 
@@ -183,6 +185,7 @@ int run_voldctl(std::vector<std::string> words) {
 
 int run(int argc, const char* const* argv) {
   if (argc < 1) return kExitUsage;
+  spdlog::set_level(spdlog::level::off);  // the libraries log for mounts and daemons
   const std::vector<std::string> arguments(argv + 1, argv + argc);
 #ifdef VOLDFS_HAVE_MGMT
   if (std::filesystem::path(argv[0]).filename() == "gluster")
