@@ -19,6 +19,7 @@
 #include "tools/ctl/cluster/settings/option_verbs.h"
 #include "tools/ctl/cluster/settings/quota_verbs.h"
 #include "tools/ctl/cluster/settings/secret_verbs.h"
+#include "tools/ctl/cluster/snapshots/stored_snapshots.h"
 #include "tools/ctl/cluster/status/summary.h"
 #include "tools/ctl/cluster/status/volume_text.h"
 #include "tools/ctl/cluster/tasks/task_text.h"
@@ -100,13 +101,18 @@ Explained<Report> remove(const Place& place, const std::string& name) {
   const auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
   mgmt::VolumeDelete command{name};
-  if (reading->state["volumes"].contains(name))
-    command.volume_id = reading->state["volumes"][name].at("map").at("volume").at("id").get<std::string>();
-  if (!confirm(
-          place,
-          "Deleting volume will erase all information about the volume. The files stay on its bricks. Do you want to continue?"))
+  std::string snapshots;
+  if (reading->state["volumes"].contains(name)) {
+    const Json& map = reading->state["volumes"][name].at("map");
+    command.volume_id = map.at("volume").at("id").get<std::string>();
+    snapshots = snapshots_of_deleted_volume(place, map);
+  }
+  if (!confirm(place, "Deleting volume will erase all information about the volume. The files stay on its bricks. " +
+                          snapshots + (snapshots.empty() ? "" : " ") + "Do you want to continue?"))
     return declined("volume delete");
-  return changed("delete", name, change_cluster(place, command));
+  auto report = changed("delete", name, change_cluster(place, command));
+  if (report && place.script && !snapshots.empty()) add_note(*report, snapshots);
+  return report;
 }
 
 Explained<Report> rename(const Place& place, const std::string& name, const std::string& to) {
