@@ -12,7 +12,7 @@ namespace voldfs::wire {
 // What one brick had at a snapshot. All but kList fail with ESTALE if that is deleted or unknown there, and with EIO if
 // it is broken.
 enum class SnapshotQuery : uint32_t {
-  kList = 1,    // -> data: the brick's SnapshotList
+  kList = 1,    // snapshot: one that the client is using, or 0 -> data: the brick's SnapshotList
   kStat = 2,    // the object -> SnapshotEntry; name: as `parent`; name2: a link's target; data: xattr list. ENOENT.
   kLookup = 3,  // dir; data: up to kSnapshotLookupsMax texts -> data: a SnapshotEntry for each
   // dir; name: the last one so far -> SnapshotPage; data: texts, ascending. Some of them may have led to nothing. With
@@ -82,6 +82,11 @@ enum class SnapshotStep : uint32_t {
   // a name, and as it was at its removal. ENOENT: this brick keeps no such file.
   kRevive = 10,
   kWriters = 11,  // -> data: the Id of each file that is open for writing here
+
+  // snapshot; data: a u32 for each epoch whose layout gives the brick names -> SnapshotPart. For a brick that movers
+  // have emptied.
+  kHasPart = 16,
+  kLastUses = 17,  // -> data: a SnapshotUse for each snapshot that a client may have used here
 };
 
 // A brick ends a hold, and a prepared attempt, by itself after so long.
@@ -94,6 +99,19 @@ struct SnapshotControlBody {
   Id file{};
 };
 static_assert(sizeof(SnapshotControlBody) == 40);
+
+struct SnapshotPart {
+  uint64_t is_needed = 0;  // 1: the snapshot cannot be read without the brick
+};
+
+// A client that is using a snapshot says so at this interval, by SnapshotQuery::kList.
+inline constexpr int64_t kSnapshotUseRenewMs = 1'000;
+
+struct SnapshotUse {
+  uint32_t snapshot = 0;
+  uint32_t idle_ms = 0;  // since the last use; UINT32_MAX: at least so long
+};
+static_assert(sizeof(SnapshotUse) == 8);
 
 struct SnapshotNumber {
   uint32_t number = 0;

@@ -80,6 +80,7 @@ Result<void> op_snapshot_read(Call& call) {
   if (!body) return fail(body.error());
   const bool is_ordered = body->until == 0 || body->until > body->snapshot;
   if (call.server == nullptr || body->size > wire::kDataMax || !is_ordered) return fail(EINVAL);
+  call.server->snapshot_uses.note(*body, call.server->past.layers.now()->list);
   if (body->query == wire::SnapshotQuery::kList) {
     tell_snapshot_list(call);
     return {};

@@ -20,6 +20,7 @@
 #include "brick/server/state/sessions.h"
 #include "brick/server/state/snapshot_gate.h"
 #include "brick/server/state/snapshot_upkeep.h"
+#include "brick/server/state/snapshot_uses.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/tables/pins.h"
 #include "brick/store/disk/reserve.h"
@@ -99,6 +100,7 @@ struct ServerState {
   RangeLocks changed_ranges{};  // from a request's intent until its slot has the reply
   SnapshotGate snapshot_gate{};
   SnapshotUpkeep snapshot_upkeep{past, reserve};
+  SnapshotUses snapshot_uses{};
   FileIds file_ids{past};
 };
 
