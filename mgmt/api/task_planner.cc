@@ -15,6 +15,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr int kAskOwnerMs = 2000;
+constexpr int64_t kSearchSliceMs = 8000;  // well below the time for which voldctl waits
 
 bool answers(const status::Bricks& live, const dht::BrickEntry& brick) { return serving_entry(brick, live).online; }
 
@@ -173,8 +174,12 @@ Explained<Json> RemoveBrickCommit::propose(Proposal& proposal) {
     return explain("Nothing was changed: the removal is not complete." +
                    TaskStatus::of(map, proposal.volume->task_notes, proposal.live).what_is_left());
   if (const auto after = proposal.dry_run(command); !after) return explain(after.error());
-  // This comes last, because voldctl deletes snapshots only if nothing else is in the way.
-  return check_snapshots_allow_removal(*proposal.volume).map([&] { return proposal.commit(command); });
+  // The snapshots are asked first: if none needs the bricks, no restore can bring a file back behind the search. Their
+  // refusal comes last, because voldctl deletes snapshots only if nothing else is in the way.
+  const auto allowed = check_snapshots_allow_removal(*proposal.volume);
+  if (auto empty = proposal.node.left_files().run(*proposal.volume, kSearchSliceMs); !empty)
+    return explain(empty.error());
+  return allowed.map([&] { return proposal.commit(command); });
 }
 
 // The stand-ins hold only directories and stubs. They go beside the first brick that has a place for them.

@@ -12,7 +12,8 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr uint32_t kAskMoversMs = 700;  // all together; the watch has other things to look at
-constexpr int64_t kAskSnapshotsAgainMs = 30'000;
+constexpr int64_t kWatchSearchSliceMs = 1'000;
+constexpr int64_t kCommitRefusedAgainMs = 30'000;
 
 }  // namespace
 
@@ -47,8 +48,11 @@ void TaskWatch::look(const ClusterState& state) {
 // A failure is tried again at the next look.
 void TaskWatch::commit_removal(const ClusterState& state, const Volume& volume) {
   if (held_until_ms_.contains(volume.map.task->id)) return;
-  if (const auto allowed = check_snapshots_allow_removal(volume); !allowed) {
-    held_until_ms_[volume.map.task->id] = boottime_ms() + kAskSnapshotsAgainMs;
+  const auto allowed = check_snapshots_allow_removal(volume).and_then(
+      [&] { return node_.left_files().run(volume, kWatchSearchSliceMs); });
+  if (!allowed) {
+    if (LeftFileSearch::is_unfinished(allowed.error())) return;
+    held_until_ms_[volume.map.task->id] = boottime_ms() + kCommitRefusedAgainMs;
     spdlog::warn("removal_not_committed volume={} reason=\"{}\"", volume.map.name, allowed.error());
     return;
   }

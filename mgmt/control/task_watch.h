@@ -22,7 +22,7 @@ class TaskWatch {
   Node& node_;
   Events& events_;
   std::set<Id> reported_;                // running tasks that are known to be complete
-  std::map<Id, int64_t> held_until_ms_;  // by task: removals that snapshots keep from being committed
+  std::map<Id, int64_t> held_until_ms_;  // by task: removals that snapshots or files keep from being committed
 };
 
 }  // namespace voldfs::mgmt

@@ -3,64 +3,116 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
-#include "brick/base/config/keyring.h"
-#include "brick/base/config/secret_text.h"
+#include "brick/base/config/snapshot_list.h"
 #include "brick/base/config/volume_options.h"
-#include "brick/client/brick_client.h"
 #include "brick/wire/access.h"
 #include "brick/wire/snapshot.h"
-#include "dht/map/brick_address.h"
+#include "mgmt/host/brick_session.h"
 
 namespace voldfs::mgmt {
 namespace {
 
+// voldctl finds the names between these two, also in the refusal of an older voldmgmt.
+constexpr std::string_view kBeforeNeedingSnapshots = "Nothing was changed: these snapshots need ";
+constexpr std::string_view kAfterNeedingSnapshots = ". To delete them and commit: ";
+
 Result<SnapshotList> snapshot_list_of(const Volume& volume, const dht::BrickEntry& brick) {
-  const auto options = std::make_shared<client::ClientOptions>();
-  options->volume = volume.map.volume;
-  options->client = wire::client_without_cache();
-  options->secret = parse_secret_text(volume.secret_for_changes(), "").value_or(Secret());
-  options->on_brick_down = client::OnBrickDown::kError;
-  client::BrickClient session(dht::address_of(brick), options, {});
-  if (const auto connected = session.connect(options->connect_timeout_ms); !connected) return fail(connected.error());
-  const auto reply = session.call({wire::Op::kSnapshotRead, wire::SnapshotReadBody{wire::SnapshotQuery::kList}}, {});
+  const wire::Request request(wire::Op::kSnapshotRead, wire::SnapshotReadBody{wire::SnapshotQuery::kList});
+  const auto session = open_brick_session(volume, brick);
+  const auto reply = session ? (*session)->call(request, {}) : fail(session.error());
   if (!reply) return fail(reply.error());
   return SnapshotList::parse({reinterpret_cast<const char*>(reply->data.data()), reply->data.size()});
 }
 
-}  // namespace
+// In a directory of epoch 0, which has been adopted, any brick may have names.
+std::vector<uint32_t> epochs_with_names_on(const dht::VolumeMap& map, uint16_t ordinal) {
+  const auto gets_names = [ordinal](const dht::Target& target) {
+    return target.ordinal == ordinal && target.weight != 0;
+  };
+  std::vector<uint32_t> epochs{0};
+  for (const dht::Layout& layout : map.layouts)
+    if (std::ranges::any_of(layout.targets(), gets_names)) epochs.push_back(layout.epoch());
+  return epochs;
+}
+
+Result<bool> is_needed_by_snapshot(client::BrickClient& brick, uint32_t snapshot, std::span<const uint32_t> epochs) {
+  const wire::SnapshotControlBody body{.step = wire::SnapshotStep::kHasPart, .snapshot = snapshot};
+  const auto reply = brick.call(wire::Request(wire::Op::kSnapshotControl, body, {}, {}, std::as_bytes(epochs)), {});
+  if (reply) return reply->body<wire::SnapshotPart>().map([](const auto& part) { return part.is_needed != 0; });
+  switch (reply.error().code) {
+    case ESTALE: return false;  // it has been deleted meanwhile
+    case EINVAL:                // the brick does not know the step
+    case EBADMSG:               // it cannot read a record
+    case EIO: return true;
+    default: return fail(reply.error());
+  }
+}
+
+// Adds the numbers of the snapshots that need the brick.
+Result<void> add_needing_snapshots(const Volume& volume, const dht::BrickEntry& brick, const SnapshotList& list,
+                                   std::set<uint32_t>& needing) {
+  const auto session = open_brick_session(volume, brick);
+  if (!session) return fail(session.error());
+  const std::vector<uint32_t> epochs = epochs_with_names_on(volume.map, brick.ordinal);
+  for (const Snapshot& each : list.snapshots) {
+    if (brick.ordinal > each.last_ordinal || list.is_broken(each.number) || needing.contains(each.number)) continue;
+    const auto is_needed = is_needed_by_snapshot(**session, each.number, epochs);
+    if (!is_needed) return fail(is_needed.error());
+    if (*is_needed) needing.insert(each.number);
+  }
+  return {};
+}
 
 Explained<std::vector<std::string>> snapshots_on_leaving_bricks(const Volume& volume) {
-  std::vector<std::string> names;
-  const auto first = std::ranges::find_if(volume.map.bricks, is_leaving);
-  if (!kHasSnapshotsOption.in(volume.map.options) || first == volume.map.bricks.end()) return names;
+  const auto unanswered = [](const dht::BrickEntry& brick, Error error) {
+    return explain(fmt::format("Nothing was changed: brick {} does not list its snapshots: {}.", name_of(brick),
+                               wire::connect_error_text(error)));
+  };
   SnapshotList list;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
     if (!is_leaving(brick) && brick.ordinal != volume.map.root_home) continue;
     const auto own = snapshot_list_of(volume, brick);
-    if (!own)
-      return explain(fmt::format("Nothing was changed: brick {} does not list its snapshots: {}.", name_of(brick),
-                                 wire::connect_error_text(own.error())));
+    if (!own) return unanswered(brick, own.error());
     list.merge(*own);
   }
-  for (const Snapshot& snapshot : list.snapshots) {
-    if (first->ordinal <= snapshot.last_ordinal && !list.is_broken(snapshot.number)) names.push_back(snapshot.name);
+  std::set<uint32_t> needing;
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (!is_leaving(brick)) continue;
+    if (const auto added = add_needing_snapshots(volume, brick, list, needing); !added)
+      return unanswered(brick, added.error());
   }
+  std::vector<std::string> names;
+  names.reserve(needing.size());
+  for (const uint32_t number : needing) names.push_back(list.find(number)->name);
   return names;
 }
 
-std::string removal_needs_force(const dht::VolumeMap& map, const std::vector<std::string>& snapshots) {
-  return fmt::format(
-      "Nothing was changed: these snapshots need {0}: {1}. To delete them and commit: voldctl volume remove-brick {2} "
-      "{0} commit force.",
-      leaving_names(map), fmt::join(snapshots, ", "), map.name);
-}
+}  // namespace
 
 Explained<void> check_snapshots_allow_removal(const Volume& volume) {
+  if (!kHasSnapshotsOption.in(volume.map.options)) return {};
   const auto snapshots = snapshots_on_leaving_bricks(volume);
   if (!snapshots) return explain(snapshots.error());
-  if (!snapshots->empty()) return explain(removal_needs_force(volume.map, *snapshots));
-  return {};
+  if (snapshots->empty()) return {};
+  return explain(fmt::format("{0}{1}: {2}{3}voldctl volume remove-brick {4} {1} commit force.", kBeforeNeedingSnapshots,
+                             leaving_names(volume.map), fmt::join(*snapshots, ", "), kAfterNeedingSnapshots,
+                             volume.map.name));
+}
+
+std::vector<std::string> snapshots_in_refusal(std::string_view refusal) {
+  const size_t end = refusal.find(kAfterNeedingSnapshots);
+  if (refusal.find(kBeforeNeedingSnapshots) >= end || end == std::string_view::npos) return {};
+  // A snapshot's name has no colon, comma or space.
+  std::string_view rest = refusal.substr(0, end);
+  rest.remove_prefix(rest.rfind(':'));
+  std::vector<std::string> names;
+  while (rest.size() > 2) {
+    rest.remove_prefix(2);
+    rest.remove_prefix(names.emplace_back(rest.substr(0, rest.find(','))).size());
+  }
+  return names;
 }
 
 }  // namespace voldfs::mgmt

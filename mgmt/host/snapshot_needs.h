@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "mgmt/state/cluster_state.h"
@@ -8,13 +9,12 @@
 // Movers take only the live files off a brick. What its snapshots keep stays there. Blocking; any thread.
 namespace voldfs::mgmt {
 
-// Asks the bricks for the names of the snapshots that need a leaving brick, the oldest first. A broken one needs none.
-Explained<std::vector<std::string>> snapshots_on_leaving_bricks(const Volume& volume);
-
-// The refusal to commit the removal. REQUIRES: `snapshots` is not empty
-std::string removal_needs_force(const dht::VolumeMap& map, const std::vector<std::string>& snapshots);
-
-// Fails with that refusal, or if the snapshots cannot be listed.
+// Refuses the commit of a removal while snapshots need a leaving brick, or if the bricks cannot tell. A broken snapshot
+// needs none. A brick of 0.4.0 counts as needed by every snapshot that was taken since it joined.
+// REQUIRES: the movers have completed the removal.
 Explained<void> check_snapshots_allow_removal(const Volume& volume);
+
+// The snapshots that such a refusal names, the oldest first. None: `refusal` has another reason.
+std::vector<std::string> snapshots_in_refusal(std::string_view refusal);
 
 }  // namespace voldfs::mgmt

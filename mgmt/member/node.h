@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "mgmt/host/left_files.h"
 #include "mgmt/member/admission.h"
 #include "mgmt/member/applier.h"
 #include "mgmt/member/backup_service.h"
@@ -57,6 +58,7 @@ class Node {
   // Changes.
   Json commit(const Json& command) { return proposer_.commit(command); }
   Json commit_here(const Json& command) { return proposer_.commit_here(command); }
+  LeftFileSearch& left_files() { return left_files_; }
 
   // Membership.
   Explained<Json> probe(const Probe& probe) { return admission_.probe(probe); }
@@ -80,6 +82,7 @@ class Node {
   // Each member uses only those above it. Destruction runs upwards, so the driver stops before the log is closed.
   LocalState local_;
   Listeners listeners_;
+  LeftFileSearch left_files_;
   RecoveryIntent intent_{local_.options().conf_dir};
   PeerClient peers_{local_};
   Applier applier_{local_, listeners_};

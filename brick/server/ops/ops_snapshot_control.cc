@@ -7,6 +7,7 @@
 #include "brick/server/ops/ops_snapshot.h"
 #include "brick/server/ops/write_gate.h"
 #include "brick/store/entry/mover_files.h"
+#include "brick/store/past/brick_part.h"
 #include "brick/store/past/records.h"
 #include "brick/store/past/recovery.h"
 #include "brick/store/past/settled_names.h"
@@ -146,6 +147,20 @@ Result<void> change_snapshot_list(Call& call, const wire::SnapshotControlBody& b
   });
 }
 
+Result<void> tell_part(Call& call, uint32_t snapshot) {
+  const auto epochs = wire::parse_array<uint32_t>(call.request.data);
+  if (!epochs) return fail(epochs.error());
+  ServerState& server = *call.server;
+  return has_part_in_snapshot(server.past, call.store.directories(), snapshot, *epochs, server.stopping)
+      .map([&](bool is_needed) { call.reply.set_body(wire::SnapshotPart{is_needed ? 1U : 0U}); });
+}
+
+Result<void> tell_last_uses(Call& call) {
+  const auto uses = call.server->snapshot_uses.last_uses(call.server->past.layers.now()->list);
+  wire::append_bytes(call.reply.data, std::as_bytes(std::span(uses)));
+  return {};
+}
+
 }  // namespace
 
 Result<void> refuse_step(Call& call, int code, const std::string& sentence) {
@@ -170,6 +185,8 @@ Result<void> op_snapshot_control(Call& call) {
     case kCommit:
     case kAbort:
     case kDelete: return change_snapshot_list(call, *body);
+    case kHasPart: return tell_part(call, body->snapshot);
+    case kLastUses: return tell_last_uses(call);
     default: return run_restore_step(call, *body);
   }
 }

@@ -7,6 +7,7 @@
 #include "brick/client/connection.h"
 #include "dht/map/brick_address.h"
 #include "dht/map/map_file.h"
+#include "mgmt/host/left_files.h"
 #include "mgmt/net/http.h"
 #include "tests/lib/managed_volume.h"
 
@@ -16,6 +17,8 @@ namespace {
 
 using testing::HasSubstr;
 using testing::Not;
+
+constexpr int kSpreadFiles = 60;
 
 class SnapshotManagementFault : public ManagedVolume {
  protected:
@@ -32,6 +35,19 @@ class SnapshotManagementFault : public ManagedVolume {
   }
   void take(const std::string& name) { run(nodes_[0], {"snapshot", "create", name, "vol", "no-timestamp"}); }
   std::string snapshots() { return run(nodes_[0], {"snapshot", "list", "vol"}); }
+  void empty_brick(const std::string& brick) {
+    volume("remove-brick", {brick, "start"});
+    volume("remove-brick", {brick, "status", "--watch"});
+  }
+  // Makes a directory with so many files that every brick gets some.
+  static void fill(const fs::path& directory) {
+    fs::create_directory(directory);
+    for (int i = 0; i < kSpreadFiles; ++i) std::ofstream(directory / std::to_string(i)) << i;
+  }
+  static void expect_filled(const fs::path& directory) {
+    EXPECT_EQ(std::distance(fs::directory_iterator(directory), {}), kSpreadFiles);
+    for (int i = 0; i < kSpreadFiles; ++i) EXPECT_EQ(read_text(directory / std::to_string(i)), std::to_string(i));
+  }
   std::string key() const { return read_text(brick(0, "vol") / ".voldfs/servers-key").substr(0, 64); }
 
   // Offers the first brick its own map without a MAC, as a mount on another machine may.
@@ -123,16 +139,28 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_DeletesOnlyByForce_AndOnlyWh
   take("early");
   const std::string added = spec(nodes_[1], "added");
   volume("add-brick", {added, "force"});
+  take("unused");
+  fill(mnt_ / "spread");
   take("later");
   std::ofstream(mnt_ / "file") << "new";
-  volume("remove-brick", {added, "start"});
-  volume("remove-brick", {added, "status", "--watch"});
+  empty_brick(added);
+  take("emptied");
   EXPECT_THAT(refusal({"volume", "remove-brick", "vol", added, "commit"}), HasSubstr(added + ": later."));
   EXPECT_THAT(refusal({"volume", "remove-brick", "vol", spec(nodes_[1], "vol-brick"), "commit", "force"}),
               HasSubstr("Name exactly"));
   EXPECT_THAT(snapshots(), HasSubstr("later"));
-  EXPECT_THAT(volume("remove-brick", {added, "commit", "force"}), HasSubstr("Deleted snapshots: later\n"));
+  const Output forced = ctl(nodes_[0], {"volume", "remove-brick", "vol", added, "commit", "force"});
+  EXPECT_THAT(forced.out, HasSubstr("Deleted snapshots: later\n"));
+  EXPECT_THAT(forced.out + forced.err, Not(HasSubstr("] [")));  // as in a line of a log
   EXPECT_EQ(read_text(mnt_ / ".snaps/early/file"), "old");
+  EXPECT_EQ(read_text(mnt_ / ".snaps/unused/file"), "old");
+  expect_filled(mnt_ / ".snaps/emptied/spread");
+  EXPECT_THAT(run(nodes_[0], {"snapshot", "diff", "unused", "emptied"}), HasSubstr("+ /spread"));
+  fs::remove_all(mnt_ / "spread");
+  run(nodes_[0], {"snapshot", "restore", "emptied", "/spread"});
+  expect_filled(mnt_ / "spread");
+  run(nodes_[0], {"snapshot", "delete", "volume", "vol"});
+  take("early");
 
   const std::string home = spec(nodes_[0], "vol-brick"), successor = spec(nodes_[0], "successor");
   volume("replace-brick", {home, successor, "commit", "force"});
@@ -142,6 +170,50 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_DeletesOnlyByForce_AndOnlyWh
   volume("remove-brick", {home, "commit"});
   take("last");
   EXPECT_EQ(read_text(mnt_ / ".snaps/last/file"), "new");
+}
+
+TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_FileAppearsAfterItsMoverHasEnded_IsCommittedWhenThatHasMoved) {
+  make_and_mount();
+  fill(mnt_ / "spread");
+  take("old");
+  const std::string leaving = spec(nodes_[1], "vol-brick");
+  empty_brick(leaving);
+  std::ofstream(brick(1, "vol") / "stray") << "text";
+  const Words commit = {"volume", "remove-brick", "vol", leaving, "commit", "force"};
+  // The advice changes when the brick's scrub has made the file part of the volume.
+  const std::string advice = "remove-brick vol " + leaving + " stop, and then";
+  ASSERT_TRUE(eventually([&] { return refusal(commit).find(advice) != std::string::npos; }));
+  EXPECT_THAT(snapshots(), HasSubstr("old"));
+
+  mgmt::Volume served;
+  served.map = dht::read_map_file(brick(1, "vol") / ".voldfs/map.json").value();
+  served.servers_key = key();
+  mgmt::LeftFileSearch search;
+  auto searched = search.run(served, /*slice_ms=*/0);
+  while (!searched && mgmt::LeftFileSearch::is_unfinished(searched.error())) searched = search.run(served, 0);
+  ASSERT_FALSE(searched);
+  EXPECT_THAT(searched.error(), HasSubstr("still has /stray,"));
+
+  volume("remove-brick", {leaving, "stop"});
+  empty_brick(leaving);
+  served.map = dht::read_map_file(brick(1, "vol") / ".voldfs/map.json").value();
+  int slices = 1;
+  for (; !(searched = search.run(served, 0)); ++slices)
+    ASSERT_TRUE(mgmt::LeftFileSearch::is_unfinished(searched.error())) << searched.error();
+  EXPECT_EQ(slices, 3);  // one for each directory, and one for the end
+  EXPECT_THAT(run(nodes_[0], commit), HasSubstr("Deleted snapshots: old\n"));
+  EXPECT_EQ(read_text(mnt_ / "stray"), "text");
+  expect_filled(mnt_ / "spread");
+}
+
+TEST_F(SnapshotManagementFault, DeletionOfTheVolume_NamesItsSnapshots) {
+  make_volume("vol");
+  take("monday");
+  take("tuesday");
+  volume("stop");
+  const Output deleted = ctl(nodes_[0], {"volume", "delete", "vol"});
+  EXPECT_EQ(deleted.code, 0);
+  EXPECT_THAT(deleted.err, HasSubstr("snapshots (monday, tuesday)"));
 }
 
 TEST_F(SnapshotManagementFaultSlow, ReplacementThatCommitsItself_WaitsForTheSnapshotsToGo) {

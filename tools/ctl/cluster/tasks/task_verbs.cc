@@ -8,6 +8,7 @@
 
 #include "brick/base/text/user_text.h"
 #include "dht/snapshot/control.h"
+#include "mgmt/host/left_files.h"
 #include "mgmt/host/older_programs.h"
 #include "mgmt/host/snapshot_needs.h"
 #include "tools/ctl/cluster/client/change.h"
@@ -109,7 +110,9 @@ Explained<Report> start_task(const TaskVerb& verb, const LiveVolume& live, const
                       ? "The removal is committed by itself when it is completed.\n"
                       : "When it is completed: voldctl volume remove-brick " + verb.name + " " + leaving + " commit\n";
   if (loss.empty() && live.has_snapshots())
-    add_note(*report, "Snapshots do not move. Those that need " + leaving + " must be deleted before the commit.");
+    add_note(*report,
+             "Snapshots do not move. Those that need " + leaving +
+                 " must be deleted before the commit. Those that are taken when the removal is completed can stay.");
   return report;
 }
 
@@ -170,7 +173,9 @@ Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool
 }
 
 Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks) {
-  auto report = verb.change(kRequestOp<mgmt::RemoveBrickCommit>, {.bricks = bricks});
+  const auto commit = [&] { return verb.change(kRequestOp<mgmt::RemoveBrickCommit>, {.bricks = bricks}); };
+  auto report = commit();
+  while (!report && mgmt::LeftFileSearch::is_unfinished(report.error())) report = commit();
   if (report) report->text += "Nothing was erased. The removed directories hold no files of the volume any more.\n";
   return report;
 }
@@ -178,24 +183,23 @@ Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks) 
 // Deletes the snapshots that need the bricks, if nothing else is in the way of the commit.
 Explained<Report> commit_despite_snapshots(const TaskVerb& verb, const Arguments& bricks) {
   auto report = commit_removal(verb, bricks);
-  if (report) return report;
-  const auto volume = read_volume_with_secrets(verb.place, verb.name);
-  const auto doomed = volume.and_then([](const auto& read) { return mgmt::snapshots_on_leaving_bricks(*read); });
-  if (!doomed || doomed->empty() || !report.error().ends_with(mgmt::removal_needs_force((*volume)->map, *doomed)))
-    return report;
-  const std::string names = joined(*doomed, ", ");
+  const Arguments doomed = report ? Arguments() : mgmt::snapshots_in_refusal(report.error());
+  if (doomed.empty()) return report;
+  const auto opened = read_volume_with_secrets(verb.place, verb.name).and_then([](const auto& volume) {
+    return open_as_server(*volume);
+  });
+  if (!opened) return verb.failed(opened.error());
+  const std::string names = joined(doomed, ", ");
   if (!confirm(verb.place, "These snapshots will be DELETED: " + names + ".\nDo you want to continue?"))
     return declined("volume " + verb.title);
-  const auto opened = open_as_server(**volume);
-  if (!opened) return verb.failed(opened.error());
-  for (const std::string& name : *doomed) {
+  for (const std::string& name : doomed) {
     if (const auto deleted = dht::delete_snapshot(**opened, name); !deleted)
       return verb.failed("The deletion of snapshots has stopped at " + name + ". " + deleted.error());
   }
   report = commit_removal(verb, bricks);
   if (!report) return explain(report.error() + " But these snapshots have been deleted: " + names + ".");
   report->text += "Deleted snapshots: " + names + "\n";
-  report->json["deleted_snapshots"] = *doomed;
+  report->json["deleted_snapshots"] = doomed;
   return report;
 }
 
