@@ -114,12 +114,35 @@ Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   };
   const std::vector<Snapshot>& all = found->list.snapshots;
   if (all.size() + 1 < kSnapshotsMax && std::ranges::any_of(all, is_recent_undo)) return {};
-  for (const Snapshot& snapshot : schedule_.expired(found->list)) {
+  std::vector<Snapshot> expired = schedule_.expired(found->list);
+  spare_used(expired, all.size());
+  for (const Snapshot& snapshot : expired) {
     if (count_max-- == 0 || thread_.stop_token().stop_requested()) break;
     if (auto deleted = delete_snapshot(*volume_, snapshot.name); !deleted) return deleted;
     spdlog::info("snapshot_expired name={}", snapshot.name);
   }
   return {};
+}
+
+void SnapshotAgent::spare_used(std::vector<Snapshot>& expired, size_t listed) {
+  const std::map<uint32_t, int64_t> spared_before = std::exchange(spared_since_ms_, {});
+  if (expired.empty()) return;
+  const int64_t period_ms = schedule_.rules.front().period_s * 1000;
+  const auto used = snapshots_in_use(*volume_, std::clamp(period_ms, options_.in_use_min_ms, options_.in_use_max_ms));
+  report("find_used", used.map([](const auto&) {}));
+  // Two places stay free, for the next scheduled snapshot and a manual one. The newest are spared first.
+  size_t kept = listed - expired.size();
+  for (size_t at = expired.size(); at-- > 0 && kept + 2 < kSnapshotsMax;) {
+    const Snapshot& snapshot = expired[at];
+    if (used && !used->contains(snapshot.number)) continue;
+    const auto before = spared_before.find(snapshot.number);
+    const int64_t since_ms = before != spared_before.end() ? before->second : boottime_ms();
+    spared_since_ms_[snapshot.number] = since_ms;
+    if (boottime_ms() - since_ms >= options_.spared_max_ms) continue;
+    if (before == spared_before.end()) spdlog::info("snapshot_spared name={}", snapshot.name);
+    expired.erase(expired.begin() + static_cast<ptrdiff_t>(at));
+    ++kept;
+  }
 }
 
 Explained<void> SnapshotAgent::abort_abandoned() {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "brick/base/background_thread.h"
 #include "brick/base/config/snapshot_schedule.h"
@@ -21,6 +22,9 @@ struct SnapshotAgentOptions {
   int64_t spread_ms = 3'000;       // between two exchanges of the bricks' lists
   int64_t again_ms = 30'000;       // until a scheduled snapshot that has failed is tried again, or its period if less
   int64_t abandoned_ms = 600'000;  // an attempt that is older has lost its taker
+  // A snapshot is in use for one period of the schedule after a client has last used it, but within these bounds.
+  int64_t in_use_min_ms = 10'000, in_use_max_ms = 600'000;
+  int64_t spared_max_ms = 86'400'000;  // for which an expired snapshot stays because it is in use
 };
 
 // Runs the schedule, passes the list of snapshots between the bricks, and aborts abandoned attempts. It is idle and
@@ -47,6 +51,8 @@ class SnapshotAgent {
   Explained<void> spread(const VolumeMap& map);
   Explained<void> take_scheduled();
   Explained<void> delete_expired(size_t count_max);
+  // Removes those that are in use from `expired`, which are some of `listed` snapshots.
+  void spare_used(std::vector<Snapshot>& expired, size_t listed);
   Explained<void> abort_abandoned();
   // Logs an error, unless it is the same as the last time. Returns whether there is none.
   bool report(const char* duty, const Explained<void>& outcome);
@@ -62,6 +68,7 @@ class SnapshotAgent {
   SnapshotList list_;
   int64_t spread_at_ms_ = 0, take_at_ms_ = 0, abort_at_ms_ = 0;  // at the earliest
   std::map<std::string, std::string> last_errors_;               // by duty
+  std::map<uint32_t, int64_t> spared_since_ms_;                  // by the number of an expired snapshot
 
   StopLimit stop_limit_;
   BackgroundThread thread_;

@@ -63,6 +63,20 @@ Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id&
   return decide_at_home(volume, wire::SnapshotStep::kDelete, snapshot->number);
 }
 
+Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms) {
+  const ControlCalls calls(volume);
+  std::set<uint32_t> numbers;
+  for (const Answer& answer : calls.step(calls.bricks(), {.step = wire::SnapshotStep::kLastUses})) {
+    if (answer.status == fail(EINVAL)) continue;  // the brick does not know the step
+    if (!answer.status) return explain(calls.why(answer));
+    const auto uses = wire::parse_array<wire::SnapshotUse>(answer.reply.data);
+    if (!uses) return explain(fmt::format("The answer of brick {} cannot be read.", answer.ordinal));
+    for (const wire::SnapshotUse& use : *uses)
+      if (use.idle_ms < within_ms) numbers.insert(use.snapshot);
+  }
+  return numbers;
+}
+
 Explained<void> abort_snapshots(Volume& volume, uint32_t number) {
   const auto found = spread_snapshot_list(volume);
   if (!found) return explain(found.error());

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -47,6 +48,10 @@ Explained<Snapshot> take_snapshot(Volume& volume, const NewSnapshot& wanted);
 // Needs only the root's home, and no room. The bricks free the snapshot's room afterwards.
 // `id`: the name must still be this snapshot's; none: any.
 Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id& id = {});
+
+// The numbers of the snapshots that a client has had mounted, held open or read within the last `within_ms`. Needs
+// every brick. One of 0.4.0 reports none.
+Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms);
 
 // Ends all attempts up to this number that are undecided. Needs every brick.
 Explained<void> abort_snapshots(Volume& volume, uint32_t number);
