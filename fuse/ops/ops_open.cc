@@ -1,5 +1,6 @@
 #include <fcntl.h>
 
+#include "brick/base/config/volume_options.h"
 #include "brick/wire/open_flags.h"
 #include "dht/files/open_file.h"
 #include "fuse/coherence/kernel_inode.h"
@@ -74,6 +75,14 @@ auto with_room(const Mount& mount, const Ask& ask) {
   return ask();
 }
 
+// With snapshots, the brick copies the whole file for an open that could be mapped by way of an earlier one's descriptor.
+// An open that no application has any more must not cause that.
+void end_deferred_close(const Mount& mount, const dht::Node& node) {
+  if (!kHasSnapshotsOption.in(mount.volume->map()->options)) return;
+  mount.kept_opens->end(node.id());
+  mount.volume->tell_releases();
+}
+
 // The flags for the brick, with what is worth asking for.
 uint32_t flags_to_create(const Mount& mount, int flags) {
   const bool writes_through = (flags & (O_DSYNC | O_DIRECT)) || mount.behaviour.sync_data;
@@ -138,7 +147,10 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
     count_if_mappable(request.mount(), *kept, info->flags);
     return request.reply_open(*info, std::move(kept));
   }
-  if (const auto& backings = request.mount().backings) caller.takes_descriptor = backings->wants(*node);
+  if (const auto& backings = request.mount().backings) {
+    caller.takes_descriptor = backings->wants(*node);
+    if ((info->flags & O_ACCMODE) == O_RDWR && backings->has(*node)) end_deferred_close(request.mount(), *node);
+  }
   const bool writes = (info->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY;
   caller.needs_name = writes && request.mount().second_looks.must_have_name(caller.pid, *node);
   const auto file = with_room(request.mount(),

@@ -7,6 +7,7 @@
 #include <cstring>
 #include <thread>
 
+#include "brick/server/ops/beside_opens.h"
 #include "brick/server/ops/changed_directories.h"
 #include "brick/server/ops/disk_error.h"
 #include "brick/server/ops/footprint.h"
@@ -188,6 +189,8 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     if (!server.reads.recall({&file, 1}, spared)) return wire::kGrace;
     if (session->ended()) return wire::kSessionGone;
   }
+  MappableOpen mappable(server, request);
+  if (const int refusal = mappable.keep_file(*session); refusal != 0) return refusal;
   WriteGate gate(server, *session, request);
   for (;;) {
     if (const int refusal = gate.pass(reply); refusal != 0) return refusal;

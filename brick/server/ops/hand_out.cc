@@ -9,6 +9,7 @@
 
 #include <cstring>
 
+#include "brick/server/ops/beside_opens.h"
 #include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/tables/open_files.h"
@@ -38,17 +39,34 @@ bool is_append_only(int fd, const wire::EntryBody& entry) {
          (::ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0 || (flags & FS_APPEND_FL));
 }
 
+// As hand_out(), for an open that has no descriptor of its own.
+bool note_beside(ServerState& server, const Session& session, const wire::ObjectRef& object,
+                 std::shared_ptr<store::OpenFile> file, wire::ReplyBuilder& reply) {
+  const bool pins = count_if_beside(server, object, *file);
+  if (file->is_beside && server.store.open_files().find(session.id(), file->number) != file) {  // the session has ended
+    uncount_beside(server, std::move(file));
+    return false;
+  }
+  const LeaseItem item{object.id, kLeaseAttr};
+  if (pins) reply.withheld |= !server.leases.changed(session.id(), {&item, 1});
+  return pins;
+}
+
 }  // namespace
 
 bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
               wire::ReplyBuilder& reply) {
-  if (!(request.header.flags & wire::kRequestFlagTakesDescriptor) || !opens(request.op())) return false;
+  const bool takes_descriptor = (request.header.flags & wire::kRequestFlagTakesDescriptor) != 0;
+  const bool reclaimed = (request.header.flags & wire::kRequestFlagReclaim) != 0;
+  if (!(takes_descriptor || reclaimed) || !opens(request.op())) return false;
   if (reply.header.body_size != sizeof(wire::EntryBody)) return false;
   wire::EntryBody entry;
   std::memcpy(&entry, reply.body.data(), sizeof entry);
   auto file = server.store.open_files().find(session->id(), entry.open);
   if (!file || entry.type != wire::ObjectType::kFile) return false;
-  const bool reclaimed = (request.header.flags & wire::kRequestFlagReclaim) != 0;
+  // A reclaim does not say whether its open is beside a descriptor.
+  if (reclaimed ? !takes_descriptor : server.store.directory().has_snapshots())
+    return note_beside(server, *session, entry.object, std::move(file), reply);
   if (!reclaimed && (has_privileges(file->fd.get(), request.op(), entry) || is_append_only(file->fd.get(), entry)))
     return false;
 
@@ -56,7 +74,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
       (server.movers.logs.is_intact(file->id) || server.movers.holds.find(file->id, wire::HoldKind::kCopy)))
     return false;  // it is being moved
   // Not for reading either: the kernel would map a later open for writing by way of this descriptor, unpinned.
-  if (!reclaimed && (server.store.quotas().is_on() || server.store.directory().has_snapshots())) return false;
+  if (!reclaimed && server.store.quotas().is_on()) return false;
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
   unique_fd copy = reclaimed ? unique_fd() : server.store.open_files().copy_for_client(*file);
@@ -88,7 +106,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
 
 void take_back(ServerState& server, std::shared_ptr<store::OpenFile> closed, bool released) {
   server.writes.open_ended(closed->session, closed->id, closed->number);
-  if (!closed->handed_out.exchange(false)) return;
+  if (!closed->handed_out.exchange(false)) return uncount_beside(server, std::move(closed));
   const Id id = closed->id;
   const int flags = closed->flags;
   closed.reset();

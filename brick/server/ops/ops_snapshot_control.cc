@@ -35,9 +35,9 @@ Result<void> check_fit_for_snapshot(Call& call) {
   return {};
 }
 
-// The kernel may write through any descriptor that was handed out.
-Result<void> check_nothing_handed_out(Call& call) {
-  const auto file = call.server->pins.any_file();
+// The kernel writes a pinned file without a request, so the brick could not keep its old data.
+Result<void> check_nothing_pinned(Call& call) {
+  const auto file = call.server->pins.any_pinned();
   if (!file) return {};
   const auto fd = call.store.handles().open(*file, O_PATH);
   const std::string path = fd ? store::past::path_of_descriptor(fd->get()) : "";
@@ -54,7 +54,7 @@ Result<void> check_at_rest(Call& call) {
   const auto is_moving = server.movers.holds.any() ? store::has_journal(call.store) : false;
   if (!is_moving) return fail(is_moving.error());
   if (*is_moving) return refuse_step(call, EAGAIN, "Its mover is in the middle of a step. Try again.");
-  return check_nothing_handed_out(call);
+  return check_nothing_pinned(call);
 }
 
 Result<void> prepare_snapshot(Call& call, const Id& attempt) {

@@ -34,6 +34,7 @@ struct OpenFile {
   std::atomic<uint32_t> failures_seen;   // for SharedDescriptor::sync()
   std::atomic<bool> failed = false;      // an fsync failed: EIO until reopened
   std::atomic<bool> handed_out = false;  // its client has the descriptor (pins.h)
+  std::atomic<bool> is_beside = false;   // its kernel may use the descriptor of another open (beside_opens.h)
 };
 
 // A further descriptor of an open file, with O_DIRECT. None: its file system or its flags (chattr) forbid that, or

@@ -110,11 +110,11 @@ bool Pins::is_handed_out(const Id& id) const {
   return shard.files.contains(id);
 }
 
-std::optional<wire::ObjectRef> Pins::any_file() const {
+std::optional<wire::ObjectRef> Pins::any_pinned() const {
   for (const Shard& each : shards_) {
     const std::lock_guard lock(each.mutex);
     for (const auto& [id, file] : each.files)
-      if (!file.is_unused()) return wire::ObjectRef{id, file.handle};
+      if (file.pinned) return wire::ObjectRef{id, file.handle};
   }
   return std::nullopt;
 }

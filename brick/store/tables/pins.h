@@ -37,7 +37,7 @@ class Pins {
 
   bool is_pinned(const Id& id) const;
   bool is_handed_out(const Id& id) const;  // also for reading alone: the file may not move
-  std::optional<wire::ObjectRef> any_file() const;  // that is handed out or pinned
+  std::optional<wire::ObjectRef> any_pinned() const;
   // Asks the kernel again about pinned files that nobody has open through the brick. By the housekeeping thread.
   void sweep();
 
