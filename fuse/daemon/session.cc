@@ -232,6 +232,7 @@ void Session::process(std::span<std::byte> request) {
 // A signal has come for one who waits for a lock, or who has it and waits until the file's old pages have gone.
 void Session::interrupt_parked(uint64_t ticket) {
   mount_.volume->cancel_lock(ticket);
+  mount_.snapshots->locks.cancel(ticket);
   mount_.caches->give_up_verifying(ticket);
 }
 
@@ -253,7 +254,8 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
   if (found) {
     const uint64_t inode = of_snapshot ? of_snapshot->inode_number() : dht::inode_number(found->node->id());
     const double valid_s =
-        of_snapshot ? in_snapshot::kAttrValidityS : mount_.validities->issue(*found, header.pid, delivery).attr_s;
+        of_snapshot ? in_snapshot::attr_validity_s(*of_snapshot)
+                    : mount_.validities->issue(*found, header.pid, delivery).attr_s;
     attributes = to_statx(mount_.shown_inode(inode), found->attr, valid_s);
     parts[1] = {&attributes, sizeof attributes};
     out.len += sizeof attributes;

@@ -80,8 +80,8 @@ const fuse_lowlevel_ops kOperations = [] {
   ops.open = Run<open, in_snapshot::open, operation_index("open")>::call;
   ops.create = Run<create, Refuse{EROFS}, operation_index("create")>::call;
   ops.tmpfile = Run<tmpfile, Refuse{EROFS}, operation_index("tmpfile")>::call;
-  ops.flush = Run<flush, Succeed{}, operation_index("flush")>::call;
-  ops.release = Run<release, Succeed{}, operation_index("release")>::call;
+  ops.flush = Run<flush, in_snapshot::flush, operation_index("flush")>::call;
+  ops.release = Run<release, in_snapshot::release, operation_index("release")>::call;
 
   ops.read = Run<read, in_snapshot::read, operation_index("read")>::call;
   ops.write = Run<write, Refuse{EROFS}, operation_index("write")>::call;
@@ -102,7 +102,7 @@ const fuse_lowlevel_ops kOperations = [] {
   ops.removexattr = Run<removexattr, Refuse{EROFS}, operation_index("removexattr")>::call;
 
   ops.getlk = Run<getlk, in_snapshot::getlk, operation_index("getlk")>::call;
-  ops.setlk = Run<setlk, Succeed{}, operation_index("setlk")>::call;
+  ops.setlk = Run<setlk, in_snapshot::setlk, operation_index("setlk")>::call;
   ops.flock = Run<flock, in_snapshot::flock, operation_index("flock")>::call;
 
   ops.statfs = Run<statfs, in_snapshot::statfs, operation_index("statfs")>::call;

@@ -8,6 +8,7 @@
 #include "fuse/protocol/limits.h"
 #include "fuse/ops/operations.h"
 #include "fuse/ops/reply.h"
+#include "fuse/ops/snapshot_operations.h"
 #include "fuse/transport/transport.h"
 #include "fuse/transport/workers.h"
 
@@ -80,26 +81,43 @@ void answer(const Parked& request, const dht::OpenFilePtr& file, const dht::Volu
   request.mount.caches->verify_pages(file, request.ticket, request.thread, [request] { request.reply(0); });
 }
 
+// Counts a request that may wait in Mount::lock_waits. ENOLCK.
+Result<void> admit_wait(Mount& mount) {
+  // Over a ring the worker waits with it, and what gives the lock back may be the next request.
+  if (mount.over_io_uring && !WorkerBuffers::current().is_followed()) return fail(ENOLCK);
+  if (++mount.lock_waits <= kLockWaitsMax) return {};
+  --mount.lock_waits;
+  return fail(ENOLCK);
+}
+
+Parked park(Request& request, bool& interrupted) {
+  const Parked parked{request.mount(),
+                      request.unique(),
+                      request.volume().next_ticket(),
+                      request.caller().pid,
+                      std::make_shared<Parked::Handle>(nullptr, fuse_reply_none),
+                      ReplyChannel::current()};
+  parked.handle->reset(request.park(parked.ticket, interrupted));
+  return parked;
+}
+
+SnapshotLocks::Record record_of(const fuse_file_info& info, const struct flock& lock) {
+  const dht::Volume::LockRequest asked = lock_request(info, lock);
+  return {asked.owner, info.fh, asked.start, asked.end, asked.pid};
+}
+
 Result<void> take_lock(Request& request, const dht::OpenFilePtr& file, const dht::Volume::LockRequest& lock,
                        bool wait) {
-  Mount& mount = request.mount();
   const bool waits = wait && lock.type != wire::LockType::kUnlock;
-  // Over a ring the worker waits with it, and what gives the lock back may be the next request.
-  if (waits && mount.over_io_uring && !WorkerBuffers::current().is_followed()) return fail(ENOLCK);
-  if (waits && ++mount.lock_waits > kLockWaitsMax) {
-    --mount.lock_waits;
-    return fail(ENOLCK);
-  }
+  if (auto admitted = waits ? admit_wait(request.mount()) : Result<void>(); !admitted) return admitted;
   dht::Volume& volume = request.volume();
   dht::Caller caller = request.caller();
   // The lock goes even if its writes have failed.
   const auto written = lock.type == wire::LockType::kUnlock ? volume.write_back(file, caller) : Result<void>();
   caller.interrupted = nullptr;  // the request's flag does not outlive its worker's turn
-  const uint64_t ticket = volume.next_ticket();
   bool interrupted = false;
-  const auto handle = std::make_shared<Parked::Handle>(nullptr, fuse_reply_none);
-  const Parked parked{mount, request.unique(), ticket, caller.pid, handle, ReplyChannel::current()};
-  handle->reset(request.park(ticket, interrupted));
+  const Parked parked = park(request, interrupted);
+  const uint64_t ticket = parked.ticket;
   volume.lock(file, lock, wait, caller, ticket, [parked, file, lock, waits, written](int error) {
     if (waits) --parked.mount.lock_waits;
     answer(parked, file, lock, written ? error : written.error().code);
@@ -129,6 +147,43 @@ Result<void> flock(Request& request, fuse_ino_t, fuse_file_info* info, int opera
     default: return fail(EINVAL);
   }
   return take_lock(request, open_file(info), lock, !(operation & LOCK_NB));
+}
+
+Result<void> in_snapshot::getlk(Request& request, const Node& file, fuse_ino_t, fuse_file_info* info,
+                                struct flock* lock) {
+  const auto found = request.mount().snapshots->locks.find_record(file.inode_number(), record_of(*info, *lock));
+  struct flock out {};
+  out.l_whence = SEEK_SET;
+  out.l_type = F_UNLCK;
+  if (!found || lock->l_type != F_WRLCK) return request.reply_lock(out);
+  out.l_type = F_RDLCK;
+  out.l_start = static_cast<off_t>(found->start);
+  out.l_len = found->end >= kEnd ? 0 : static_cast<off_t>(found->end - found->start + 1);
+  out.l_pid = static_cast<pid_t>(found->pid);
+  return request.reply_lock(out);
+}
+
+Result<void> in_snapshot::setlk(Request& request, const Node& file, fuse_ino_t, fuse_file_info* info,
+                                struct flock* lock, int) {
+  if (lock->l_type == F_WRLCK) return fail(EBADF);  // from an NFS server; the kernel refuses a local process
+  SnapshotLocks& locks = request.mount().snapshots->locks;
+  return locks.set_record(file.inode_number(), record_of(*info, *lock), lock->l_type == F_RDLCK).and_then([&] {
+    return request.reply_ok();
+  });
+}
+
+Result<void> in_snapshot::flock(Request& request, const Node& file, fuse_ino_t, fuse_file_info* info, int operation) {
+  const bool waits = (operation & (LOCK_NB | LOCK_UN)) == 0;
+  if (auto admitted = waits ? admit_wait(request.mount()) : Result<void>(); !admitted) return admitted;
+  SnapshotLocks& locks = request.mount().snapshots->locks;
+  bool interrupted = false;
+  const Parked parked = park(request, interrupted);
+  locks.flock(file.inode_number(), info->fh, operation, parked.ticket, [parked, waits](int error) {
+    if (waits) --parked.mount.lock_waits;
+    parked.reply(error);
+  });
+  if (interrupted) locks.cancel(parked.ticket);
+  return {};
 }
 
 }  // namespace voldfs::fuse

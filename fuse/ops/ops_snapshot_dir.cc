@@ -34,7 +34,7 @@ void count_lookup(Mount& mount, const Node& node) {
 Result<fuse_entry_param> entry_of(Request& request, const Node& node, double name_validity_s) {
   const auto attr = stat_of(request, node);
   if (!attr) return fail(attr.error());
-  return fuse_entry_param{node.node_number(), 0, *attr, kAttrValidityS, name_validity_s};
+  return fuse_entry_param{node.node_number(), 0, *attr, attr_validity_s(node), name_validity_s};
 }
 
 Result<void> reply_node(Request& request, const Node& node, double name_validity_s) {
@@ -46,25 +46,17 @@ Result<void> reply_node(Request& request, const Node& node, double name_validity
   return replied;
 }
 
-// The kernel checks today's way to `.snaps`, and all below the snapshot's name. It never sees the way of that time.
-Result<Node> enter_as_caller(Request& request, const Node& snaps, const SnapshotList& list, const Snapshot& snapshot) {
-  auto top = request.mount().snapshots->enter(snaps.snaps_of, list, snapshot, request.caller());
-  if (!top) return top;
-  for (const PassedDirectory& passed : top->view->way)
-    if (!may_search(request, passed.attr, passed.acl)) return fail(EACCES);
-  return top;
-}
-
 Result<Node> enter_by_name(Request& request, const Node& snaps, std::string_view name, int64_t list_age_max_ms) {
   const auto list = request.mount().snapshots->list(list_age_max_ms, request.caller());
   if (!list) return fail(list.error());
   const Snapshot* const snapshot = (*list)->find(name);
   if (!snapshot) return fail(ENOENT);
-  return enter_as_caller(request, snaps, **list, *snapshot);
+  return request.mount().snapshots->enter(snaps.snaps_of, **list, *snapshot, request.caller());
 }
 
-// The name gets no validity: the next caller may be another user, or the snapshot deleted. So each use of the path
-// comes here, and a recent list will do if one brick confirms it.
+// The name gets no validity, because the snapshot may be deleted. So each use of the path comes here, and a recent list
+// will do if one brick confirms it. No user is refused here: the kernel would drop the name for all users, and those
+// who are inside would lose their working directory. getattr() refuses instead.
 Result<void> lookup_snapshot(Request& request, const Node& snaps, std::string_view name) {
   const auto is_confirmed = [&request](const Node& node) {
     const wire::SnapshotReadBody query{.query = wire::SnapshotQuery::kStat, .object = node.object.ref};
@@ -141,9 +133,8 @@ class OpenDirectory {
     if (!list) return fail(list.error());
     std::vector<Listed> page;
     for (const Snapshot& snapshot : (*list)->snapshots) {
-      const auto top = enter_as_caller(request, snaps, **list, snapshot);
-      const int error = top ? 0 : top.error().code;
-      if (error == ENOENT || error == EACCES || error == ESTALE) continue;
+      const auto top = request.mount().snapshots->enter(snaps.snaps_of, **list, snapshot, request.caller());
+      if (top ? !check_way(request, *top) : top.error().code == ENOENT || top.error().code == ESTALE) continue;
       page.push_back({snapshot.name, top ? top->inode_number() : dht::inode_number(snapshot.id)});
     }
     return page;
@@ -157,6 +148,11 @@ class OpenDirectory {
 };
 
 OpenDirectory* open_directory_of(const fuse_file_info* info) { return std::bit_cast<OpenDirectory*>(info->fh); }
+
+void close_directory(const Mount& mount, const Node& dir, const fuse_file_info* info) {
+  delete open_directory_of(info);
+  if (dir.view) mount.snapshots->used.end(dir.view->reader.snapshot().number);
+}
 
 Result<void> reply_listing(Request& request, const Node& dir, OpenDirectory& opened, size_t size, off_t offset,
                            bool is_plus) {
@@ -172,7 +168,7 @@ Result<void> reply_listing(Request& request, const Node& dir, OpenDirectory& ope
     entry.attr.st_ino = request.mount().shown_inode(listed.inode);
     entry.attr.st_mode = static_cast<mode_t>(listed.type) << 12;  // DT_* to S_IF*
     const Node node = is_plus && listed.object ? Node{dir.view, *listed.object} : Node{};
-    if (node.view) entry = entry_of(request, node, kNameValidityS).value_or(entry);
+    if (node.view && !node.has_privileges()) entry = entry_of(request, node, kNameValidityS).value_or(entry);
     char* const into = reinterpret_cast<char*>(room.data()) + used;
     const size_t left = room.size() - used;
     const char* const name = listed.name.c_str();
@@ -192,6 +188,14 @@ Result<void> reply_listing(Request& request, const Node& dir, OpenDirectory& ope
 
 }  // namespace
 
+// The kernel checks today's way to `.snaps`, and all below the snapshot's name. It never sees the way of that time.
+Result<void> check_way(const Request& request, const Node& node) {
+  if (!node.is_guarded()) return {};
+  for (const PassedDirectory& passed : node.view->way)
+    if (!may_search(request, passed.attr, passed.acl)) return fail(EACCES);
+  return {};
+}
+
 // Neither answer gets a validity, because no brick would recall it when the volume's options change.
 Result<void> lookup_snaps(Request& request, const dht::NodePtr& dir) {
   if (!request.mount().snapshots->are_browsable()) return fail(ENOENT);
@@ -205,14 +209,18 @@ Result<void> lookup(Request& request, const Node& dir, fuse_ino_t, const char* n
   if (dir.snaps_of) return lookup_snapshot(request, dir, wanted);
   auto found = dir.view->reader.lookup(dir.object, wanted, request.caller());
   if (!found) return fail(found.error());
-  return reply_node(request, {dir.view, std::move(*found)}, kNameValidityS);
+  Node node{dir.view, std::move(*found)};
+  if (!node.has_privileges()) return reply_node(request, node, kNameValidityS);
+  node.is_roots = sees_privileges(request.caller());
+  return reply_node(request, node, 0);  // the next user of the name may have to get the other node
 }
 
 Result<void> opendir(Request& request, const Node& dir, fuse_ino_t, fuse_file_info* info) {
   if (const auto there = request.mount().snapshots->check(dir, request.caller()); !there) return there;
   info->fh = reinterpret_cast<uint64_t>(new OpenDirectory);  // the kernel's, until its RELEASEDIR
+  if (dir.view) request.mount().snapshots->used.begin(dir.view->reader.snapshot().number);
   const auto replied = request.reply_open(*info);
-  if (!replied) delete open_directory_of(info);
+  if (!replied) close_directory(request.mount(), dir, info);
   return replied;
 }
 
@@ -225,8 +233,8 @@ Result<void> readdirplus(Request& request, const Node& dir, fuse_ino_t, size_t s
   return reply_listing(request, dir, *open_directory_of(info), size, offset, true);
 }
 
-Result<void> releasedir(Request& request, const Node&, fuse_ino_t, fuse_file_info* info) {
-  delete open_directory_of(info);
+Result<void> releasedir(Request& request, const Node& dir, fuse_ino_t, fuse_file_info* info) {
+  close_directory(request.mount(), dir, info);
   return request.reply_ok();
 }
 

@@ -1,5 +1,4 @@
 #include <fcntl.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -8,9 +7,11 @@
 #include "fuse/ops/snapshot_operations.h"
 #include "fuse/transport/workers.h"
 
-// Attributes and content in snapshots. An open has no state, here or on a brick.
+// Attributes and content in snapshots. An open has no state on a brick.
 namespace voldfs::fuse::in_snapshot {
 namespace {
+
+constexpr int kOpenedForExec = 0x20;  // __FMODE_EXEC, which the kernel passes on among the flags of an open
 
 // Bricks tell only where data begins, so this probes, in growing steps. It may take a hole, or the start of one, for
 // data, which lseek(2) allows.
@@ -39,9 +40,9 @@ Result<struct stat> stat_of(Request& request, const Node& node) {
 }
 
 Result<void> getattr(Request& request, const Node& node, fuse_ino_t, fuse_file_info*) {
-  const auto found = stat_of(request, node);
+  const auto found = check_way(request, node).and_then([&] { return stat_of(request, node); });
   if (!found) return fail(found.error());
-  return request.reply_attr(*found, kAttrValidityS);
+  return request.reply_attr(*found, attr_validity_s(node));
 }
 
 Result<void> readlink(Request& request, const Node& link, fuse_ino_t) {
@@ -52,11 +53,28 @@ Result<void> readlink(Request& request, const Node& link, fuse_ino_t) {
 
 Result<void> open(Request& request, const Node& file, fuse_ino_t, fuse_file_info* info) {
   if ((info->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) return fail(EROFS);
-  if (const auto there = request.mount().snapshots->check(file, request.caller()); !there) return there;
+  // No path leads another user to root's node, but a descriptor from root does.
+  if (file.is_roots && (info->flags & kOpenedForExec) != 0 && request.caller().uid != 0) return fail(EACCES);
+  Snapshots& snapshots = *request.mount().snapshots;
+  if (const auto there = snapshots.check(file, request.caller()); !there) return there;
   info->direct_io = request.mount().behaviour.direct_io == DirectIo::kOn;
   info->keep_cache = true;
-  info->noflush = true;
-  return request.reply_open(*info);
+  info->fh = snapshots.next_open();
+  snapshots.used.begin(file.view->reader.snapshot().number);
+  const auto replied = request.reply_open(*info);
+  if (!replied) snapshots.used.end(file.view->reader.snapshot().number);
+  return replied;
+}
+
+Result<void> flush(Request& request, const Node& file, fuse_ino_t, fuse_file_info* info) {
+  request.mount().snapshots->locks.drop_owner(file.inode_number(), info->lock_owner);
+  return request.reply_ok();
+}
+
+Result<void> release(Request& request, const Node& file, fuse_ino_t, fuse_file_info* info) {
+  request.mount().snapshots->locks.drop_open(file.inode_number(), info->fh);
+  request.mount().snapshots->used.end(file.view->reader.snapshot().number);
+  return request.reply_ok();
 }
 
 Result<void> read(Request& request, const Node& file, fuse_ino_t, size_t size, off_t offset, fuse_file_info*) {
@@ -76,16 +94,6 @@ Result<void> lseek(Request& request, const Node& file, fuse_ino_t, off_t offset,
   if (!found) return fail(found.error());
   if (whence == SEEK_DATA && *found == file.object.attr.size) return fail(ENXIO);
   return request.reply_offset(*found);
-}
-
-// Nobody gets an exclusive lock, so shared ones need no record.
-Result<void> getlk(Request& request, const Node&, fuse_ino_t, fuse_file_info*, struct flock* lock) {
-  lock->l_type = F_UNLCK;
-  return request.reply_lock(*lock);
-}
-
-Result<void> flock(Request& request, const Node&, fuse_ino_t, fuse_file_info*, int operation) {
-  return operation & LOCK_EX ? fail(EROFS) : request.reply_ok();
 }
 
 Result<void> statfs(Request& request, const Node&, fuse_ino_t) { return fuse::statfs(request, FUSE_ROOT_ID); }

@@ -70,6 +70,7 @@ Result<void> in_snapshot::getxattr(Request& request, const Node& node, fuse_ino_
   const std::string_view asked = name;
   if (ino == FUSE_ROOT_ID && asked == kStatusXattr) return fuse::getxattr(request, ino, name, size);
   if (asked.starts_with(kRealFilename)) return fail(EOPNOTSUPP);  // Samba then lists the directory
+  if (const auto may = check_way(request, node); !may) return may;
   const auto all = request.mount().snapshots->xattrs(node, request.caller());
   if (!all) return fail(all.error());
   const auto found = all->find(asked);
@@ -77,6 +78,7 @@ Result<void> in_snapshot::getxattr(Request& request, const Node& node, fuse_ino_
 }
 
 Result<void> in_snapshot::listxattr(Request& request, const Node& node, fuse_ino_t, size_t size) {
+  if (const auto may = check_way(request, node); !may) return may;
   const auto all = request.mount().snapshots->xattrs(node, request.caller());
   if (!all) return fail(all.error());
   std::vector<std::byte> names;

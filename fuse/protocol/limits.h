@@ -71,6 +71,8 @@ inline constexpr size_t kStubCopiesMax = 65'536;
 inline constexpr int64_t kSnapshotNewsMs = 1'000;
 // After so many new nodes of snapshots, of some 600 bytes each, the kernel is asked to forget the unused ones.
 inline constexpr uint32_t kSnapshotNodesMax = 250'000;
+// The locks that one file of a snapshot may have, held or waited for. A further one gets ENOLCK.
+inline constexpr size_t kSnapshotFileLocksMax = 16'384;
 
 inline constexpr uint32_t kUnmountWaitMs = 10'000;   // for requests in flight, after SIGTERM
 inline constexpr int kSyncWaitMs = 30'000;           // for pages of mappings to be written, before that

@@ -1,5 +1,6 @@
 #include "fuse/snapshot/snapshot_nodes.h"
 
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include <algorithm>
@@ -16,6 +17,13 @@ uint64_t number_from_ids(std::initializer_list<Id> ids) {
 
 }  // namespace
 
+bool SnapshotView::has_closed_way() const {
+  constexpr uint32_t kAllMaySearch = S_IXUSR | S_IXGRP | S_IXOTH;
+  return std::ranges::any_of(way, [](const PassedDirectory& passed) {
+    return (passed.attr.mode & kAllMaySearch) != kAllMaySearch || !passed.acl.empty();
+  });
+}
+
 uint64_t SnapshotView::node_number(const Id& id, bool is_directory) const {
   const Id kind = is_directory ? kRootId : Id{};  // a client can give a directory a file's id
   return number_from_ids({reader.snapshot().id, entrance, kind, id});
@@ -25,7 +33,13 @@ uint64_t SnapshotView::inode_number(const Id& id) const {
   return is_mounted() ? dht::inode_number(id) : number_from_ids({reader.snapshot().id, id});
 }
 
+bool SnapshotNode::has_privileges() const {
+  if (!view || view->is_mounted() || object.is_directory()) return false;
+  return (object.attr.mode & (S_ISUID | S_ISGID)) != 0 || S_ISCHR(object.attr.mode) || S_ISBLK(object.attr.mode);
+}
+
 uint64_t SnapshotNode::node_number() const {
+  if (is_roots) return number_from_ids({view->reader.snapshot().id, view->entrance, object.id()});
   return view ? view->node_number(object.id(), object.is_directory()) : number_from_ids({snaps_of->id()});
 }
 

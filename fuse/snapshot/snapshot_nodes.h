@@ -24,6 +24,8 @@ struct SnapshotView {
   std::vector<PassedDirectory> way{};  // between the mount's root and the tree
 
   bool is_mounted() const { return entrance.is_none(); }
+  // Whether some user may have been unable to pass the way.
+  bool has_closed_way() const;
   // The kernel allows a directory only one place, so each view has its own nodes.
   uint64_t node_number(const Id& id, bool is_directory) const;
   // Beside the live file it must differ from that one's, or cp takes the two for the same file.
@@ -35,7 +37,15 @@ struct SnapshotNode {
   std::shared_ptr<const SnapshotView> view{};
   dht::SnapshotObject object{};
   dht::NodePtr snaps_of{};  // the live directory, if this is its `.snaps`; the other two are empty then
+  bool is_top = false;      // it is DIRECTORY/.snaps/NAME
+  // It is root's own node of an object with privileges, and shows them. The kernel shares a node's attributes among all
+  // users, so the others get another node.
+  bool is_roots = false;
 
+  // Whether it is a set-id file or a device below `.snaps`.
+  bool has_privileges() const;
+  // Whether the mount has to check each user's permission to pass the view's way.
+  bool is_guarded() const { return is_top && view->has_closed_way(); }
   uint64_t node_number() const;
   uint64_t inode_number() const { return view ? view->inode_number(object.id()) : node_number(); }
 };

@@ -2,7 +2,10 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <filesystem>
+#include <fstream>
+#include <sstream>
 #include <system_error>
 #include <utility>
 
@@ -34,7 +37,36 @@ Result<dht::SnapshotObject> find_below(SnapshotView& view, const Id& root, const
   return found;
 }
 
+// The time of `.snaps` for a list that follows `before`, which is null for the first. The list does not say when a
+// snapshot was deleted, so that counts from the moment at which the mount hears of it.
+std::chrono::nanoseconds time_of_list(const SnapshotList& list, const SnapshotList* before,
+                                      std::chrono::nanoseconds time_before) {
+  using std::chrono::nanoseconds;
+  const nanoseconds newest = std::chrono::seconds(list.snapshots.empty() ? 0 : list.snapshots.back().created_s);
+  // The number of deletions lets the time differ from that of an earlier mount.
+  if (before == nullptr) return newest + nanoseconds(list.next - 1 - list.snapshots.size());
+  if (list.snapshots == before->snapshots) return time_before;
+  const auto is_lost = [&list](const Snapshot& each) { return list.is_deleted(each.number); };
+  const nanoseconds now = std::chrono::system_clock::now().time_since_epoch();
+  return std::max(std::ranges::any_of(before->snapshots, is_lost) ? now : newest, time_before + nanoseconds(1));
+}
+
+// By the field `flags` of proc_pid_stat(5). Of a thread outside of our PID namespace nothing is known.
+bool is_kernel_thread(uint32_t thread) {
+  constexpr uint64_t kKernelThreadFlag = 0x00200000;  // PF_KTHREAD
+  constexpr int kFieldsAfterName = 6;                 // that come before it
+  std::string line;
+  if (thread == 0 || !std::getline(std::ifstream("/proc/" + std::to_string(thread) + "/stat"), line)) return false;
+  std::istringstream fields(line.substr(line.rfind(')') + 1));
+  std::string skipped;
+  for (int field = 0; field < kFieldsAfterName; ++field) fields >> skipped;
+  uint64_t flags = 0;
+  return fields >> flags && (flags & kKernelThreadFlag) != 0;
+}
+
 }  // namespace
+
+bool sees_privileges(const dht::Caller& caller) { return caller.uid == 0 && !is_kernel_thread(caller.pid); }
 
 bool Snapshots::are_browsable() const {
   const auto map = volume_.map();
@@ -48,6 +80,7 @@ Result<std::shared_ptr<const SnapshotList>> Snapshots::list(int64_t age_max_ms, 
   if (!fresh) return fail(fresh.error());
   const std::lock_guard lock(mutex_);
   if (list_) fresh->merge(*list_);  // the brick that knew most may be down now
+  list_time_ = time_of_list(*fresh, list_.get(), list_time_);
   list_ = std::make_shared<const SnapshotList>(std::move(*fresh));
   listed_ms_ = boottime_ms();
   return list_;
@@ -78,7 +111,7 @@ Result<SnapshotNode> Snapshots::enter(const dht::NodePtr& dir, const SnapshotLis
     if (found && !found->is_directory()) return fail(ENOENT);
   }
   if (!found) return fail(found.error());
-  return SnapshotNode{view, std::move(*found)};
+  return SnapshotNode{.view = view, .object = std::move(*found), .is_top = true};
 }
 
 Explained<SnapshotNode> Snapshots::root_to_mount(const std::string& name, const std::string& path) {
@@ -94,7 +127,10 @@ Explained<SnapshotNode> Snapshots::root_to_mount(const std::string& name, const 
   auto found = view->reader.directory(kRootId, {});
   for (const std::filesystem::path& part : std::filesystem::path(path))
     if (found) found = view->reader.lookup(*found, part.native(), {});
-  if (found && found->is_directory()) return SnapshotNode{view, std::move(*found)};
+  if (found && found->is_directory()) {
+    used.begin(snapshot->number);  // until the mount ends
+    return SnapshotNode{view, std::move(*found)};
+  }
   return explain("directory /" + path + " of snapshot " + name + ": " +
                  std::generic_category().message(found ? ENOTDIR : found.error().code));
 }
@@ -114,13 +150,14 @@ Result<wire::Attr> Snapshots::attributes(const SnapshotNode& node, const dht::Ca
   if (const auto there = check(node, caller); !there) return fail(there.error());
   wire::Attr attr = node.object.attr;
   if (node.snaps_of) {
-    const auto all = list(kSnapshotNewsMs, caller);
-    if (!all) return fail(all.error());
-    const std::vector<Snapshot>& snapshots = (*all)->snapshots;
+    if (const auto all = list(kSnapshotNewsMs, caller); !all) return fail(all.error());
+    const std::lock_guard lock(mutex_);
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(list_time_);
     attr.mode = S_IFDIR | 0555;
     attr.nlink = 1;  // to find(1): the subdirectories are not counted
-    attr.size = snapshots.size();
-    attr.atime = attr.mtime = attr.ctime = snapshots.empty() ? 0 : snapshots.back().created_s;
+    attr.size = list_->snapshots.size();
+    attr.atime = attr.mtime = attr.ctime = seconds.count();
+    attr.atime_ns = attr.mtime_ns = attr.ctime_ns = static_cast<uint32_t>((list_time_ - seconds).count());
     return attr;
   }
   if (node.object.is_partial) {
@@ -129,8 +166,8 @@ Result<wire::Attr> Snapshots::attributes(const SnapshotNode& node, const dht::Ca
     attr = again->attr;
     if (again->is_partial) attr.nlink = 1;
   }
-  if (node.view->is_mounted()) return attr;  // with nosuid and nodev
-  if (!node.object.is_directory()) attr.mode &= ~static_cast<uint32_t>(S_ISUID | S_ISGID);
+  if (!node.has_privileges() || node.is_roots) return attr;  // a mounted snapshot has nosuid and nodev
+  attr.mode &= ~static_cast<uint32_t>(S_ISUID | S_ISGID);
   attr.rdev = 0;
   return attr;
 }
@@ -139,7 +176,10 @@ Result<dht::SnapshotXattrs> Snapshots::xattrs(const SnapshotNode& node, const dh
   if (const auto there = check(node, caller); !there) return fail(there.error());
   if (node.snaps_of) return dht::SnapshotXattrs();
   auto all = node.view->reader.xattrs(node.object, caller);
-  if (all && !node.view->is_mounted()) all->erase("security.capability");
+  // The kernel does not cache it, and asks in the name of whoever runs the program.
+  constexpr const char* kCapability = "security.capability";
+  if (all && !node.view->is_mounted() && all->contains(kCapability) && !sees_privileges(caller))
+    all->erase(kCapability);
   return all;
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -7,17 +9,24 @@
 #include <string_view>
 
 #include "dht/volume.h"
+#include "fuse/snapshot/snapshot_locks.h"
 #include "fuse/snapshot/snapshot_nodes.h"
+#include "fuse/snapshot/used_snapshots.h"
 
 namespace voldfs::fuse {
 
 inline constexpr std::string_view kSnapsName = ".snaps";
 
+// Whether the caller sees set-id bits, capabilities and device numbers below `.snaps`. Only root does, so that its
+// copies are exact. Others could use them to run an old program with a hole that cannot be fixed there. The kernel's
+// NFS server does not either, because an NFS client shares what it has seen among its users.
+bool sees_privileges(const dht::Caller& caller);
+
 // What a mount shows of its volume's snapshots (docs/design/snapshots.md, "Reading"). Blocking; any thread.
 class Snapshots {
  public:
   // `root`: the directory that is mounted.
-  Snapshots(dht::Volume& volume, const Id& root) : volume_(volume), root_(root) {}
+  Snapshots(dht::Volume& volume, const Id& root) : used(volume), volume_(volume), root_(root) {}
 
   // Whether directories have a `.snaps`.
   bool are_browsable() const;
@@ -33,20 +42,27 @@ class Snapshots {
 
   // ESTALE: the node's snapshot has been deleted, or `.snaps` turned off. EIO: the snapshot is broken.
   Result<void> check(const SnapshotNode& node, const dht::Caller& caller);
-  // As users see them. Below `.snaps` they give no privileges: an old program's hole cannot be mended there.
+  // As users see them; see sees_privileges().
   Result<wire::Attr> attributes(const SnapshotNode& node, const dht::Caller& caller);
   Result<dht::SnapshotXattrs> xattrs(const SnapshotNode& node, const dht::Caller& caller);
 
+  // Returns the handle of a new open.
+  uint64_t next_open() { return ++opens_; }
+
   SnapshotNodes nodes;
+  SnapshotLocks locks;
+  UsedSnapshots used;
 
  private:
   dht::SnapshotReader reader_of(const SnapshotList& list, const Snapshot& snapshot) const;
 
   dht::Volume& volume_;
   const Id root_;
+  std::atomic<uint64_t> opens_ = 0;
   std::mutex mutex_;  // a leaf; guards all below
   std::shared_ptr<const SnapshotList> list_;
   int64_t listed_ms_ = 0;
+  std::chrono::nanoseconds list_time_{};  // of `.snaps`, since 1970
 };
 
 }  // namespace voldfs::fuse

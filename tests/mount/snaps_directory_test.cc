@@ -1,12 +1,17 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <fstream>
+#include <future>
 #include <string>
+#include <utility>
 
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
+#include "tests/lib/machine.h"
 #include "tests/lib/programs.h"
 #include "tests/mount/snapshot_site.h"
 
@@ -82,26 +87,10 @@ TEST_F(SnapsDirectory, RealEntryOrOption_HidesIt) {
 TEST_F(SnapsDirectory, Changes_AreRefused) {
   run("echo text >f; mkdir d");
   site.take("s");
-  for (const std::string change : {"touch f",
-                                   "touch new",
-                                   "truncate -s0 f",
-                                   "chmod 0 f",
-                                   "chown 1 d",
-                                   "rm f",
-                                   "rmdir d",
-                                   "mkdir new",
-                                   "mkfifo new",
-                                   "ln -s f new",
-                                   "ln f new",
-                                   "mv f new",
-                                   "mv ../../f new",
-                                   "setfattr -n user.a f",
-                                   "setfattr -x user.a f",
-                                   "mkdir ../new",
-                                   "rmdir ../s",
-                                   "flock f true",
-                                   "rmdir ../../.snaps",
-                                   "mv ../../.snaps ../../new"})
+  for (const std::string change :
+       {"touch f", "touch new", "truncate -s0 f", "chmod 0 f", "chown 1 d", "rm f", "rmdir d", "mkdir new",
+        "mkfifo new", "ln -s f new", "ln f new", "mv f new", "mv ../../f new", "setfattr -n user.a f",
+        "setfattr -x user.a f", "mkdir ../new", "rmdir ../s", "rmdir ../../.snaps", "mv ../../.snaps ../../new"})
     run_in(top / ".snaps/s", change + " 2>&1 | grep 'Read-only file system'");
   EXPECT_EQ(open_error(".snaps/s/f", O_RDONLY | O_TRUNC), EROFS);
   EXPECT_EQ(open_error(".snaps/s", O_RDWR | O_TMPFILE), EROFS);
@@ -123,17 +112,113 @@ TEST_F(SnapsDirectory, Permissions_AreThoseOfItsTime) {
   EXPECT_EQ(run_as(1000, "cat closed/in/.snaps/s/f"), "cat: closed/in/.snaps/s/f: Permission denied\n");
 }
 
-TEST_F(SnapsDirectory, Privileges_ShowOnlyWhenMountedAndNeverWork) {
-  run("chmod 755 .; cp /usr/bin/id .; chmod 6755 id; mknod null c 1 3\n"
-      "setfattr -n security.capability -v 0x0000000201000000000000000000000000000000 id");
+TEST_F(SnapsDirectory, WorkingDirectory_AnotherUserIsRefusedItsPath_Stays) {
+  run("chmod 755 .; mkdir -p closed/in/deep; echo text >closed/in/deep/f; chmod 700 closed");
   site.take("s");
-  const std::string show = "stat -c %a id; stat -c %t:%T null; getfattr -d -m capability id";
-  EXPECT_EQ(run_in(top / ".snaps/s", show), "755\n0:0\n");
-  EXPECT_EQ(run_as(1000, ".snaps/s/id -u"), "1000\n");
-  EXPECT_NE(open_error(".snaps/s/null"), 0);
+  run("chmod 755 closed");
+  const fs::path inside = top / "closed/in/.snaps/s";
+  const std::string refused = "setpriv --reuid=1000 --regid=100 --clear-groups cat " + inside.string() + "/deep/f 2>&1";
+  for (const fs::path& place : {inside, inside / "deep"}) {
+    EXPECT_EQ(run_in(place, "ls -lR >/dev/null; " + refused + " | grep -o denied; env pwd -P"),
+              "denied\n" + place.string() + "\n");
+  }
+  EXPECT_EQ(run_as(1000, "ls closed/in/.snaps/s/"), "ls: cannot access 'closed/in/.snaps/s/': Permission denied\n");
+}
+
+TEST_F(SnapsDirectory, Privileges_ShowToRootAndNeverWorkForUsers) {
+  const fs::path live = volume.mount("suid,dev");
+  run_in(
+      live,
+      "chmod 755 .; mkdir d; cd d; cp /usr/bin/id /usr/bin/grep .; chmod 6755 id; ln id id2; mknod -m 666 null c 1 3\n"
+      "setfattr -n security.capability -v 0x0100000201000000000000000000000000000000 grep");
+  site.take("s");
+  const std::string user = "setpriv --reuid=1000 --regid=100 --clear-groups ";
+  const std::string show = "stat -c '%a %h' id; stat -c %t:%T null; getfattr -d -m capability grep";
+  const std::string use = "./id -u; ./id -g; ./grep CapEff /proc/self/status; cat null 2>/dev/null || echo closed";
+  ASSERT_EQ(run_in(live / "d", user + "sh -c '" + use + "'"), "0\n0\nCapEff:\t0000000000000001\n");
+  // Root has just looked, and keeps the program open.
+  EXPECT_EQ(run_in(live / ".snaps/s/d", "ls -l >/dev/null; exec 3<id; " + user + "sh -c '" + use + "'"),
+            "1000\n100\nCapEff:\t0000000000000000\nclosed\n");
+  run_in(live / ".snaps/s/d", "exec 3<id; " + user + "sh -c '/proc/self/fd/3 -u' 2>&1 | grep denied");
+  EXPECT_EQ(run_in(live / ".snaps/s/d", user + "sh -c \"" + show + "\""), "755 2\n0:0\n");
+
+  const std::string exact = run_in(live / "d", show);
+  EXPECT_EQ(run_in(live, "cp -a .snaps/s/d copy; cd copy; " + show), exact);
   const fs::path mounted = volume.mount("snapshot=s,rw,suid,dev");
-  EXPECT_EQ(run_in(mounted, show), run(show));
+  EXPECT_EQ(run_in(mounted / "d", show), exact);
   run_in(mounted, "findmnt -no VFS-OPTIONS -T . | grep ^ro,nosuid,nodev");
+}
+
+TEST_F(SnapsDirectory, Times_ChangeWithEveryNewOrDeletedSnapshot) {
+  site.take("a");
+  const auto changed_at = [&] {
+    run("ls .snaps");  // renews the mount's list
+    return fs::last_write_time(top / ".snaps");
+  };
+  auto before = changed_at();
+  EXPECT_EQ(changed_at(), before);
+  const auto expect_later = [&] {
+    const auto now = changed_at();
+    EXPECT_GT(now, std::exchange(before, now));
+  };
+  for (const char* name : {"b", "c"}) {
+    site.take(name);
+    expect_later();
+  }
+  for (const char* name : {"a", "c", "b"}) {
+    site.remove(name);
+    expect_later();
+  }
+}
+
+TEST_F(SnapsDirectory, Flock_ExcludesAndWaitsAsOnAReadOnlyDisk) {
+  run("echo text >f");
+  site.take("s");
+  for (const fs::path& file : {top / ".snaps/s/f", volume.mount("snapshot=s") / "f"}) {
+    unique_fd first(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+    const unique_fd second(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+    EXPECT_EQ(fails(::flock(first.get(), LOCK_SH)), 0);
+    EXPECT_EQ(fails(::flock(second.get(), LOCK_SH | LOCK_NB)), 0);
+    EXPECT_EQ(fails(::flock(second.get(), LOCK_EX | LOCK_NB)), EAGAIN);
+    EXPECT_EQ(fails(::flock(first.get(), LOCK_EX | LOCK_NB)), 0);
+    EXPECT_EQ(fails(::flock(second.get(), LOCK_SH | LOCK_NB)), EAGAIN);
+    EXPECT_EQ(run("flock -w 0.2 " + file.string() + " true || echo interrupted"), "interrupted\n");
+    auto waiter = std::async(std::launch::async, [&] { return fails(::flock(second.get(), LOCK_EX)); });
+    first.reset();
+    EXPECT_EQ(waiter.get(), 0);
+    EXPECT_EQ(fails(::flock(second.get(), LOCK_UN)), 0);
+    run("flock -n " + file.string() + " true");
+  }
+}
+
+TEST_F(SnapsDirectory, RecordLocks_AreReportedAsOnAReadOnlyDisk) {
+  run("echo text >f; cp f " + volume.native().string());
+  site.take("s");
+  const auto transcript = [](const fs::path& file) {
+    const unique_fd holder(::open(file.c_str(), O_RDONLY)), prober(::open(file.c_str(), O_RDONLY));
+    std::string said;
+    const auto set = [&](short type, off_t start, off_t size) {
+      struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = start, .l_len = size, .l_pid = 0};
+      said += std::to_string(fails(::fcntl(holder.get(), F_SETLKW, &lock))) + "; ";
+    };
+    const auto probe = [&](short type, off_t at) {
+      struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = at, .l_len = 1, .l_pid = 0};
+      EXPECT_EQ(::fcntl(prober.get(), F_OFD_GETLK, &lock), 0);
+      said +=
+          lock.l_type == F_UNLCK ? "free; " : std::to_string(lock.l_start) + "+" + std::to_string(lock.l_len) + "; ";
+    };
+    set(F_WRLCK, 0, 0);
+    set(F_RDLCK, 10, 10);
+    set(F_RDLCK, 20, 0);
+    set(F_UNLCK, 30, 5);
+    for (const off_t at : {9, 10, 29, 30, 35}) probe(F_WRLCK, at);
+    probe(F_RDLCK, 10);
+    ::close(::open(file.c_str(), O_RDONLY));
+    probe(F_WRLCK, 10);
+    return said;
+  };
+  EXPECT_EQ(transcript(top / ".snaps/s/f"), transcript(volume.native() / "f"));
+  EXPECT_EQ(transcript(volume.mount("snapshot=s") / "f"), transcript(volume.native() / "f"));
 }
 
 TEST_F(SnapsDirectory, SparseFile_IsMappedAndKeepsItsHoles) {
@@ -213,6 +298,62 @@ TEST_F(SnapsDirectorySlow, LargeDirectory_IsListedOnceAndForgotten) {
   site.remove("s");
   EXPECT_EQ(open_error(fresh / ".snaps/s"), ENOENT);
   EXPECT_TRUE(eventually([&] { return volume.mount_status(1)["nodes"] < 5; }));
+}
+
+TEST_F(SnapsDirectorySlow, Schedule_SparesWhatIsMountedOrOpen_UntilThatEnds) {
+  run("echo text >f");
+  const auto take_scheduled = [&](const std::string& name) {
+    ASSERT_TRUE(dht::take_snapshot(*site.connect(), {.name = name, .has_timestamp = false, .is_scheduled = true}));
+  };
+  for (const char* name : {"mounted", "open", "unused"}) take_scheduled(name);
+  const fs::path mounted = volume.mount("snapshot=mounted");
+  unique_fd file(::open((top / ".snaps/open/f").c_str(), O_RDONLY | O_CLOEXEC));
+  const auto client = site.connect();
+  ASSERT_TRUE(eventually([&] { return dht::snapshots_in_use(*client, 60'000).value().size() == 2; }));
+  site.change_map([](dht::VolumeMap& map) { map.options[kSnapshotKeepOption] = "1x1s"; });
+  // Fifteen rounds take longer than a single use counts.
+  ASSERT_TRUE(eventually([&] { return site.list().next > 18; }, std::chrono::seconds(90)));
+  const auto left = [&] { return run("ls .snaps | grep -v ^auto || true"); };
+  EXPECT_EQ(left(), "mounted\nopen\n");
+  EXPECT_EQ(read_text(mounted / "f"), "text\n");
+  file.reset();
+  EXPECT_TRUE(eventually([&] { return left() == "mounted\n"; }));
+  volume.client(1).terminate(10'000);
+  EXPECT_TRUE(eventually([&] { return left().empty(); }));
+  site.change_map([](dht::VolumeMap& map) { map.options.erase(kSnapshotKeepOption); });
+}
+
+TEST(SnapshotOfPassthrough, Reader_DoesNotPreventIt_AndAMappingBesideItChangesNone) {
+  if (!kernel_has_passthrough()) GTEST_SKIP() << "no FUSE passthrough in this kernel";
+  constexpr size_t kSize = 20 << 20;
+  MountedVolume volume(1);
+  const fs::path top = volume.mount(), path = top / "f";
+  std::ofstream(path) << "old";
+  fs::resize_file(path, kSize);
+  const std::string before = read_text(path);
+  const auto is_unpinned = [&] { return volume.brick_status(0)["descriptors"]["pinned"] == 0; };
+  ASSERT_TRUE(eventually(is_unpinned));
+  unique_fd reader(::open(path.c_str(), O_RDONLY));
+  ASSERT_NE(volume.brick_status(0)["descriptors"]["held"], 0);
+  const SnapshotSite site(volume);
+  site.take("first");
+
+  // This open keeps the reader's descriptor in the kernel.
+  unique_fd appender(::open(path.c_str(), O_WRONLY | O_APPEND));
+  reader.reset();
+  site.take("second");
+  unique_fd mapper(::open(path.c_str(), O_RDWR));
+  auto* const bytes = static_cast<char*>(::mmap(nullptr, kSize, PROT_WRITE, MAP_SHARED, mapper.get(), 0));
+  ASSERT_NE(bytes, MAP_FAILED);
+  mapper.reset();
+  appender.reset();
+  bytes[0] = bytes[kSize - 1] = 'n';
+  EXPECT_FALSE(dht::take_snapshot(*site.connect(), {.name = "refused", .patience_ms = 0}));
+  ::munmap(bytes, kSize);
+  ASSERT_TRUE(eventually(is_unpinned));
+  site.take("third");
+  for (const char* name : {"first", "second"}) EXPECT_TRUE(read_text(top / ".snaps" / name / "f") == before) << name;
+  EXPECT_EQ(read_text(top / ".snaps/third/f").back(), 'n');
 }
 
 TEST(SnapsOfAdoptedBricksSlow, Names_AreFoundWhereverTheyLie) {
