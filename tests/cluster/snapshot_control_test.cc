@@ -4,6 +4,7 @@
 #include <cstring>
 #include <future>
 
+#include "brick/base/clock.h"
 #include "brick/base/status/status.h"
 #include "dht/snapshot/agent.h"
 #include "dht/snapshot/control_calls.h"
@@ -31,12 +32,14 @@ class SnapshotControl : public testing::Test {
     options.secret = servers_key();
     return dht::open_for_snapshots(cluster_.map(), options).value();
   }
-  std::unique_ptr<dht::SnapshotAgent> agent_of(uint16_t brick, int64_t abandoned_ms = 600'000) {
+  std::unique_ptr<dht::SnapshotAgent> agent_of(uint16_t brick, int64_t abandoned_ms = 600'000,
+                                               int64_t spared_max_ms = 86'400'000) {
     server::BrickServer& server = cluster_.brick(brick);
     return std::make_unique<dht::SnapshotAgent>(
         dht::SnapshotAgent::Brick{brick, [&] { return server.maps_taken(); }, [&] { return server.map(); },
                                   servers_key},
-        dht::SnapshotAgentOptions{.look_ms = 20, .spread_ms = 50, .abandoned_ms = abandoned_ms});
+        dht::SnapshotAgentOptions{
+            .look_ms = 20, .spread_ms = 50, .abandoned_ms = abandoned_ms, .spared_max_ms = spared_max_ms});
   }
 
   static std::string error_of(const auto& result) { return result ? "" : result.error(); }
@@ -207,6 +210,23 @@ TEST_F(SnapshotControl, Schedule_AfterARestore_DeletesNothingUntilItsUndoHasGone
   ASSERT_TRUE(eventually([&] { return report(1).list.size() >= 4; }));
   ASSERT_EQ(error_of(dht::delete_snapshot(*volume_, dht::kUndoSnapshotName)), "");
   EXPECT_TRUE(eventually([&] { return report(1).list.size() == 1; }));
+}
+
+TEST_F(SnapshotControl, Schedule_SnapshotStaysInUse_DeletesItAfterTheLongestDelay) {
+  const Snapshot used = dht::take_snapshot(*volume_, {.name = "used", .is_scheduled = true}).value();
+  const dht::ControlCalls calls(*volume_);
+  const auto use = [&] {
+    const wire::SnapshotReadBody query{.query = wire::SnapshotQuery::kList, .snapshot = used.number};
+    calls.ask({3}, wire::Request(wire::Op::kSnapshotRead, query));
+    return report(1).list;
+  };
+  use();
+  constexpr int64_t kSparedMaxMs = 3'000;
+  const auto home = agent_of(1, 600'000, kSparedMaxMs);
+  const int64_t began_ms = boottime_ms();
+  set_option(kSnapshotKeepOption, "1x1s");
+  ASSERT_TRUE(eventually([&] { return use().at(0).number != used.number; }));
+  EXPECT_GE(boottime_ms() - began_ms, kSparedMaxMs);
 }
 
 class SnapshotControlSlow : public SnapshotControl {
