@@ -288,6 +288,8 @@ Result<void> Control::heartbeat() {
   request.header().sequence = ++sequence_;
   if (connection_->has_feature(wire::kFeatureEcho) && locator_.loses_frames())
     request.header().flags |= wire::kRequestFlagLosesFrames;
+  if (connection_->has_feature(wire::kFeatureEcho) && locator_.reaches_all())
+    request.header().flags |= wire::kRequestFlagReachesAll;
   const int64_t now = boottime_ms();
   if (heartbeat_sent_ms_ == 0) heartbeat_sent_ms_ = now, heartbeat_ = sequence_;
   const wire::WelcomeBody& welcome = connection_->welcome();
@@ -367,7 +369,10 @@ void Control::heartbeat_answered(const wire::Reply& answer) {
   if (heartbeat_sent_ms_ == 0 || answer.header.sequence < heartbeat_) return;
   const auto body = answer.body<wire::HeartbeatBody>();
   if (body && body->grants_ms != 0) renew_lease(heartbeat_sent_ms_, body->grants_ms);
-  if (answer.header.flags & wire::kReplyFlagTestPath) suspect_path();
+  if (answer.header.flags & wire::kReplyFlagTestPath) {
+    suspect_path();
+    if (!connection_->is_local()) locator_.survey_paths();
+  }
   heartbeat_sent_ms_ = 0;
   locator_.trust_until(next_heartbeat_ms_ + kSilenceMs);
 }

@@ -108,6 +108,16 @@ bool Locator::loses_frames() const {
   return paths_.loses_frames(endpoint_replica_);
 }
 
+void Locator::survey_paths() {
+  const std::lock_guard lock(mutex_);
+  paths_.survey(endpoint_replica_);
+}
+
+bool Locator::reaches_all() const {
+  const std::lock_guard lock(mutex_);
+  return paths_.reaches_all_but(endpoint_replica_);
+}
+
 void Locator::start_watch() {
   if (!watch_.joinable()) watch_ = start_background_thread([this](const std::stop_token& stop) { watch(stop); });
 }

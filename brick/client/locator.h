@@ -39,6 +39,9 @@ class Locator {
   // Has the path to the brick, or to its primary, tested for the loss of large frames.
   void suspect_path();
   bool loses_frames() const;  // the verdict on that path
+  // Tests the paths to the other replicas in the background. reaches_all() has the verdict.
+  void survey_paths();
+  bool reaches_all() const;
   // The highest that a search has met.
   uint64_t map_version() const;
 

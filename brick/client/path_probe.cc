@@ -59,6 +59,7 @@ Result<bool> passes_large_frames(const OpenConnection& open) {
 void PathProbe::move_to(BrickAddress address) {
   const MutexLock lock(mutex_);
   std::erase_if(paths_, [&](const auto& path) { return !endpoint_of(address, path.first); });
+  std::erase_if(passed_ms_, [&](const auto& path) { return !endpoint_of(address, path.first); });
   address_ = std::move(address);
 }
 
@@ -78,9 +79,31 @@ bool PathProbe::loses_frames(const Id& replica) const {
   return path != paths_.end() && path->second == State::kLosesFrames;
 }
 
+void PathProbe::survey(const Id& serving) {
+  const MutexLock lock(mutex_);
+  for (const ReplicaAddress& other : address_.replicas)
+    if (other.id != serving && !other.is_witness && !has_passed_within(other.id, kPathRestMs))
+      add(other.id, State::kSurveyed);
+}
+
+bool PathProbe::reaches_all_but(const Id& serving) const {
+  const MutexLock lock(mutex_);
+  return !passed_ms_.empty() &&
+         std::ranges::all_of(address_.replicas, [&](const ReplicaAddress& other) REQUIRES(mutex_) {
+           return other.id == serving || other.is_witness || has_passed_within(other.id, 2 * kPathRestMs);
+         });
+}
+
+bool PathProbe::has_passed_within(const Id& replica, int64_t period_ms) const {
+  const auto passed = passed_ms_.find(replica);
+  return passed != passed_ms_.end() && boottime_ms() - passed->second < period_ms;
+}
+
 void PathProbe::add(const Id& replica, State state) {
   if (!endpoint_of(address_, replica)) return;
-  if (paths_.emplace(replica, state).second && state == State::kSuspect) is_due_ = true;
+  const auto [path, is_new] = paths_.emplace(replica, state);
+  if (is_new && state != State::kSilent) is_due_ = true;
+  if (path->second == State::kSurveyed) path->second = state;
   if (!thread_.joinable()) thread_ = start_background_thread([this](const std::stop_token& stop) { run(stop); });
   changed_.notify_all();
 }
@@ -97,7 +120,7 @@ void PathProbe::run(const std::stop_token& stop) {
       const auto endpoint = endpoint_of(brick, replica);
       if (!endpoint) continue;
       lock.unlock();
-      const auto has_passed = test(*endpoint, !replica.is_none() && state != State::kSuspect, stop);
+      const auto has_passed = test(*endpoint, !replica.is_none() && state >= State::kSilent, stop);
       lock.lock();
       note(replica, *endpoint, has_passed);
     }
@@ -118,7 +141,11 @@ void PathProbe::note(const Id& replica, const BrickAddress& endpoint, const Resu
   const auto path = paths_.find(replica);
   if (path == paths_.end()) return;  // the map has changed
   const bool was_suspect = path->second == State::kSuspect;
-  if (has_passed == false) {
+  if (has_passed == true) passed_ms_[replica] = boottime_ms();
+  else passed_ms_.erase(replica);
+  if (path->second == State::kSurveyed) {
+    paths_.erase(path);
+  } else if (has_passed == false) {
     if (std::exchange(path->second, State::kLosesFrames) == State::kLosesFrames) return;
     spdlog::warn(
         "large_frames_lost ordinal={} at={} reason=\"small packets arrive, but large ones do not; check the MTU\"",

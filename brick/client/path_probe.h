@@ -37,11 +37,16 @@ class PathProbe {
   // question.
   void revisit(const Id& replica);
   bool loses_frames(const Id& replica) const;
+  // Tests the paths to the replicas other than the serving one once, unless they have just passed.
+  void survey(const Id& serving);
+  // Whether the paths to all those replicas have passed lately. An arbiter does not count.
+  bool reaches_all_but(const Id& serving) const;
 
  private:
-  enum class State : uint8_t { kSuspect, kSilent, kLosesFrames };
+  enum class State : uint8_t { kSuspect, kSurveyed, kSilent, kLosesFrames };
 
   void add(const Id& replica, State state) REQUIRES(mutex_);
+  bool has_passed_within(const Id& replica, int64_t period_ms) const REQUIRES(mutex_);
   void run(const std::stop_token& stop);
   Result<bool> test(const BrickAddress& endpoint, bool announces, const std::stop_token& stop) const;
   void note(const Id& replica, const BrickAddress& endpoint, const Result<bool>& has_passed) REQUIRES(mutex_);
@@ -50,8 +55,9 @@ class PathProbe {
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::condition_variable_any changed_;
   BrickAddress address_ GUARDED_BY(mutex_);
-  std::map<Id, State> paths_ GUARDED_BY(mutex_);  // those that are to be tested
-  bool is_due_ GUARDED_BY(mutex_) = false;        // the next round of tests begins at once
+  std::map<Id, State> paths_ GUARDED_BY(mutex_);        // those that are to be tested
+  std::map<Id, int64_t> passed_ms_ GUARDED_BY(mutex_);  // when each replica's path has last passed
+  bool is_due_ GUARDED_BY(mutex_) = false;              // the next round of tests begins at once
   int64_t rests_until_ms_ GUARDED_BY(mutex_) = 0;
   std::jthread thread_;  // last: it uses the others
 };

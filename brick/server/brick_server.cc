@@ -283,10 +283,12 @@ std::map<Id, std::string> BrickServer::heard_mounts(int64_t within_ms) const {
     if (session->loses_frames()) continue;
     const auto connection = session->control_connection();
     if (connection && !wire::caches_nothing(session->client()) && boottime_ms() - session->touched_ms() < within_ms)
-      mounts.emplace(session->client(), connection->address);
+      mounts.emplace(session->client(), session->reaches_all() ? std::string() : connection->address);
   }
   return mounts;
 }
+
+void BrickServer::ask_for_path_tests() const { impl_->state.tests_paths_until_ms = boottime_ms() + kTestPathsMs; }
 
 Result<void> BrickServer::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
   const store::DiskScope scope(disk_.get());

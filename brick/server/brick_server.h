@@ -83,8 +83,11 @@ class BrickServer {
   void take_connection(Incoming incoming);
   // Counts one that the gateway has refused.
   void count_refused_connection();
-  // The mounts that have sent something within so long: their client ids and addresses, empty for the unix socket.
+  // The mounts that have sent something within so long: their client ids and addresses. The address is empty if the
+  // mount is known to reach the other replicas: it uses the unix socket, or has just tested its paths.
   std::map<Id, std::string> heard_mounts(int64_t within_ms) const;
+  // Tells the mounts for the next few seconds to test their paths to all replicas.
+  void ask_for_path_tests() const;
   // Answers a kQuota that has come to the gateway. kNotPrimary: the set does not serve.
   Result<void> answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply);
   // The destructor waits for as long as this is held.

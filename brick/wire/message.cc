@@ -9,7 +9,7 @@ namespace {
 
 constexpr uint16_t kRequestFlags = kRequestFlagResend | kRequestFlagReclaim | kRequestFlagTakesDescriptor |
                                    kRequestFlagBringsDirectories | kRequestFlagUnfinished | kRequestHints |
-                                   kRequestFlagLosesFrames;
+                                   kRequestFlagLosesFrames | kRequestFlagReachesAll;
 constexpr uint16_t kReplyFlags = kReplyFlagReplayed | kReplyFlagDirectories | kReplyFlagDescriptor | kReplyFlagUnclean |
                                  kReplyFlagNewHere | kReplyFlagRequests | kReplyFlagWriteGrant | kReplyFlagContent |
                                  kReplyFlagTestPath;

@@ -174,19 +174,29 @@ def mount_begins_while_cut_off(site):
 
 
 def few_clients_move_nothing(site):
-    """One reaches all replicas, one only a secondary, and one none. Then two reach only a secondary."""
-    sound, partial, blind = site.clients
+    """One reaches only the primary, one only a secondary, and one none. Then two reach only a secondary."""
+    served, partial, blind = site.clients
     site.mount(*site.clients)
     primary = site.primary()
     reached, third = (server for server in site.servers if server is not primary)
+    cut(served, reached)
     cut(partial, primary, third)
     cut(blind, *site.servers)
     site.stays(0, primary)
     assert f"mounts on {partial.address} cannot reach it" in site.doctor(), site.doctor()
     cut(blind, primary, third)
     seconds_of(blind, "mkdir /srv/mnt/a")
-    sound.output("test -d /srv/mnt/a")
     assert site.primary() is reached
+
+
+def one_client_moves_the_role_if_all_can_follow(site):
+    partial, *sound = site.clients
+    site.mount(*site.clients)
+    cut(partial, site.primary())
+    seconds_of(partial, "mkdir /srv/mnt/a")
+    for client in sound:
+        client.output("test -d /srv/mnt/a")
+    site.stays(1, site.primary())
 
 
 def broken_client_follows_the_role(site):
@@ -221,6 +231,7 @@ def main():
         (primary_loses_all_clients, replicated),
         (mount_begins_while_cut_off, replicated),
         (few_clients_move_nothing, replicated),
+        (one_client_moves_the_role_if_all_can_follow, replicated),
         (broken_client_follows_the_role, replicated),
         (arbiter_is_no_successor, "replica 3 arbiter 1 node{1,2,3}:/srv/b"),
     ]:

@@ -102,7 +102,7 @@ void Primary::stop() {
   if (demands_heal_) context_.copy.journal().demand_heal({});
 }
 
-std::optional<MountReach::Successor> Primary::better_reached() const {
+std::optional<MountReach::Successor> Primary::better_reached(bool assumes_all_follow) const {
   if (!context_.reach.is_any_searching_elsewhere() || !is_serving()) return std::nullopt;
   const SetGoal goal = goal_of(*context_.directory);
   std::vector<Id> candidates;
@@ -110,15 +110,21 @@ std::optional<MountReach::Successor> Primary::better_reached() const {
     if (member.can_succeed() && goal.stays(member.peer.voter)) candidates.push_back(member.peer.voter);
   std::map<Id, std::string> heard;
   with_server([&](const server::BrickServer& server) { heard = server.heard_mounts(kMountSilenceMs); });
+  if (assumes_all_follow)
+    for (auto& [client, address] : heard) address.clear();
   return context_.reach.better_reached(candidates, heard, context_.access.policy()->servers);
 }
 
 void Primary::yield_if_cut_off() {
-  auto successor = better_reached();
+  const bool is_cut_off = better_reached(/*assumes_all_follow=*/true).has_value();
   const int64_t now_ms = boottime_ms();
   // After a pause of this process, it is not known what the mounts have done meanwhile.
-  if (now_ms - std::exchange(cut_off_seen_ms_, successor ? now_ms : 0) > kMountSilenceMs) cut_off_since_ms_ = now_ms;
-  if (!successor || now_ms - cut_off_since_ms_ < context_.patience.cut_off_ms()) return;
+  if (now_ms - std::exchange(cut_off_seen_ms_, is_cut_off ? now_ms : 0) > kMountSilenceMs) cut_off_since_ms_ = now_ms;
+  if (!is_cut_off) return;
+  with_server([](const server::BrickServer& server) { server.ask_for_path_tests(); });
+  if (now_ms - cut_off_since_ms_ < context_.patience.cut_off_ms()) return;
+  auto successor = better_reached(/*assumes_all_follow=*/false);
+  if (!successor) return;
   spdlog::warn("primary_cut_off term={} hosts={} reason=\"their mounts reach another replica, but not this one\"",
                term(), successor->hosts);
   const Retirement retirement{"its mounts do not reach it", successor->voter};

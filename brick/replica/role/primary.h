@@ -77,7 +77,8 @@ class Primary final : public server::ReplicaSet {
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:
-  std::optional<MountReach::Successor> better_reached() const;
+  // With `assumes_all_follow`, the result is the successor if every mount that is served here can reach it.
+  std::optional<MountReach::Successor> better_reached(bool assumes_all_follow) const;
   void disk_failed();
   // Cuts the stream before a request can note its error in its slot.
   void retire_abruptly(const char* reason, const Id& successor);

@@ -152,6 +152,7 @@ class ControlLane {
   // the primary's role here.
   void exchange_path_news(const wire::RequestView& heartbeat, wire::ReplyBuilder& reply) {
     session_->set_loses_frames((heartbeat.header.flags & wire::kRequestFlagLosesFrames) != 0);
+    session_->set_reaches_all((heartbeat.header.flags & wire::kRequestFlagReachesAll) != 0);
     if (session_->loses_frames()) server_.tests_paths_until_ms = boottime_ms() + kTestPathsMs;
     if (session_->knows_echo() && boottime_ms() < server_.tests_paths_until_ms)
       reply.header.flags |= wire::kReplyFlagTestPath;
