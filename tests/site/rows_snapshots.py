@@ -1,16 +1,20 @@
 """The rows that take, read, compare, restore and delete snapshots."""
 
+import itertools
 import random
+import threading
 
 from commands import INTERRUPT_WITHIN_S, INTERRUPTED_SHARE, after, command, persist
 from harness.checks import Failed, expect
 from machines import HOME
-from model import Tree, is_below, parent_of
+from model import Tree, is_below, parent_of, read_tree
 from state import DONE, VOLUME, Site, Snapshot
 from table import FAULTS, row
 from verdicts import check_diff, check_list, check_snapshot, check_tree, is_automatic, known_snapshots, unless_deleted
+from work import ATOMIC_STEPS, Work
 
 SNAPSHOTS_MAX = 6
+STEPS_UNDER_LOAD_MAX, LOAD_PAUSE_S = 150, 0.005
 NEEDS_ROOM = ("full",)
 
 
@@ -46,6 +50,30 @@ def snapshot_create(site: Site, chance: random.Random) -> None:
     while len(site.snapshots) >= SNAPSHOTS_MAX and not site.fault:
         delete(site, chance, chance.choice(list(site.snapshots)))
     take(site, chance)
+
+
+@row(2, refused_in=NEEDS_ROOM, beside_work=False, when=lambda site: len(site.snapshots) < SNAPSHOTS_MAX)
+def snapshot_under_load(site: Site, chance: random.Random) -> None:
+    """Users on all servers take turns at atomic changes. The snapshot must equal one of the trees in between."""
+    trees, is_taken = [site.tree.copy()], threading.Event()
+    users = [Work(site, machine, random.Random(chance.random())) for machine in site.usable(site.servers)]
+
+    def keep_changing() -> None:
+        for work in itertools.islice(itertools.cycle(users), STEPS_UNDER_LOAD_MAX):
+            work.repeat(ATOMIC_STEPS, 1)
+            trees.append(site.tree.copy())
+            if is_taken.wait(LOAD_PAUSE_S):
+                return
+
+    changing = site.lane.submit(keep_changing)
+    name = take(site, chance)
+    is_taken.set()
+    changing.result()
+    if name:
+        found = read_tree(site.root(site.admin) / ".snaps" / name, site.timer(site.admin)).with_links()
+        site.snapshots[name].tree = min(trees, key=lambda tree: len(tree.with_links().items() ^ found.items()))
+        expect(f"check 2: snapshot {name}, and the nearest of {len(trees)} trees", found,
+               site.snapshots[name].tree.with_links())
 
 
 @row(2, ["snapshot delete"], needs=["snapshots"])

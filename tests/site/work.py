@@ -269,5 +269,6 @@ class Work:
 NAME_STEPS = (Work.make_file, Work.make_file, Work.make_directory, Work.make_symbolic_link, Work.remove_file,
               Work.remove_file, Work.set_attributes)
 RENAME_STEPS = (Work.rename_file, Work.rename_file, Work.rename_directory, Work.link)
+ATOMIC_STEPS = (*RENAME_STEPS, Work.make_directory, Work.remove_file, Work.set_attributes)  # one system call each
 DATA_STEPS = (Work.overwrite, Work.append, Work.truncate, Work.copy_file, Work.read)
 ALL_STEPS = NAME_STEPS + RENAME_STEPS + DATA_STEPS
