@@ -98,8 +98,8 @@ class SnapshotRecordCheck {
     if (path == paths.state()) return check_state(id, path);
     if (path == paths.gone()) return check_kept_inode(id, paths);
     if (path == paths.settled()) return check_each(path, name);
-    if (path == paths.handle())
-      return value_of(path).and_then(past::decode_handle).map([&](const wire::Handle&) { need(id, path); });
+    // A handle only helps to find a file that a name leads to. A merge may leave one of a file that no snapshot has.
+    if (path == paths.handle()) return value_of(path).and_then(past::decode_handle).map([](const wire::Handle&) {});
     if (path != paths.names() && path != paths.cut() && path != paths.pieces() && path != paths.piece(0))
       return fail(EBADMSG);
     if (value_of(paths.state()) == store::Bytes())

@@ -96,9 +96,13 @@ void Keeper::forget_if_absent(const Entry& entry) {
     disk().unlinkat(past_.dot, path.c_str(), 0);
 }
 
+// A deleted layer may still have the file's handle. The marker then stays, and tells the merge to drop that.
 void Keeper::forget_if_new(const RecordKey& key) {
-  if (const auto found = need(key); found && found->kind == Need::Kind::kNew)
-    disk().unlinkat(past_.dot, found->paths.state().c_str(), 0);
+  const auto found = need(key);
+  if (!found || found->kind != Need::Kind::kNew) return;
+  for (const auto& later : set_->between(found->layer->number + 1))
+    if (exists_at(past_.dot, RecordPaths(later->number, key).handle().c_str()) != false) return;
+  disk().unlinkat(past_.dot, found->paths.state().c_str(), 0);
 }
 
 std::string Keeper::transit_path(const Id& id, bool is_moved) {

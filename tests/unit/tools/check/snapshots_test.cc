@@ -140,6 +140,13 @@ TEST_F(SnapshotCheckTest, Check_KeptInodeIsMissing_ItsRecordsDangleUnlessItIsOnI
   expect(Severity::kPending, "snapshot-tmp");
 }
 
+TEST_F(SnapshotCheckTest, Check_HandleOfAFileThatNoSnapshotHas_FindsNothing) {
+  wire::Handle handle{};
+  handle.size = 8;
+  put(Paths(1, Key::file(Id::random())).handle(), store::past::encode_handle(handle));
+  EXPECT_EQ(to_text(check()), to_text({}));
+}
+
 TEST_F(SnapshotCheckTest, Check_HalfMergedLayer_IsANote) {
   list_.snapshots.pop_back();
   save_list(home_), save_list(other_);
