@@ -6,6 +6,7 @@
 #include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/kept_id.h"
+#include "brick/store/past/keeper.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store::past {
@@ -102,6 +103,9 @@ Result<unique_fd> View::find_file(const History& history, const Subject& file, c
   // A rename may not yet have brought it to the path of its stub.
   if (fd && !*fd) fd = by_handle(file.ref.handle);
   if (fd && !*fd) fd = open_if_id(past_.dot, "parked/" + id.hex(), is_wanted);
+  // A removed file waits there while the disk has no room for its record.
+  for (const bool is_moved : {false, true})
+    if (fd && !*fd) fd = open_if_id(past_.dot, Keeper::transit_path(id, is_moved), is_kept_id);
   return fd;
 }
 
