@@ -299,6 +299,7 @@ void Store::age() {
     impl_->owes_start_note = !impl_->record.note_start();
   }
   if (impl_->unclean || impl_->owes_scrub) return;
+  if (disk().keeps_removed()) impl_->open_files->remove_unused();  // what a full disk has put off
   directories().tombstones().sweep();
   if (++impl_->ages % kAgesAnHour != 0) return;
   RootScope scope;

@@ -13,6 +13,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"
+#include "brick/store/disk/small_file.h"
 #include "brick/store/tables/linked_labels.h"
 #include "brick/wire/open_flags.h"
 #include "brick/wire/status.h"
@@ -283,13 +284,16 @@ void OpenFiles::remove_if_unused(const Id& id) {
     objects.made_in_grace.erase(id);
   }
   // Frees the file's blocks, which takes long for a large one: outside the lock.
-  if (const auto removed = unlink_kept(quotas_, open_dir_, id); !removed) {
+  const auto removed = unlink_kept(quotas_, open_dir_, id);
+  const bool is_put_off = !removed && is_full(removed.error());  // a snapshot needs it: remove_unused() tries again
+  if (!removed && !is_put_off) {
     spdlog::warn("open_unlinked_not_removed id={} error=\"{}\": it goes at the next start", id.hex(),
                  std::strerror(removed.error().code));
   }
   std::lock_guard lock(objects.mutex);
   const auto at = objects.objects.find(id);
   if (at == objects.objects.end() || !at->second.removing) return;  // it got a name meanwhile: named()
+  if (is_put_off) return void(at->second.removing = false);
   objects.objects.erase(at);
   nameless_.fetch_sub(1);
 }
