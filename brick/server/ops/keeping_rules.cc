@@ -17,7 +17,7 @@ constexpr int64_t kErasureSliceMs = 250;
 constexpr uint64_t kRecordRoomBytes = uint64_t{1} << 20, kRecordRoomInodes = 64;
 
 // Data stops at min-free, and the records of users' changes at half of it. So files can still be removed, and the rest
-// is for what cannot be refused.
+// is for what has been promised. That leaves half of the reserve, which the deletion of a snapshot may need.
 bool has_room_to_keep(const ServerState& server, bool may_refuse, uint64_t data_bytes) {
   if (store::is_under_loan()) {
     const store::Reserve::Amount held = server.reserve.held(), target = server.reserve.target();
@@ -25,9 +25,9 @@ bool has_room_to_keep(const ServerState& server, bool may_refuse, uint64_t data_
   }
   const auto space = server.store.space();
   if (!space || (!may_refuse && data_bytes == 0)) return true;  // the record meets any error itself
+  if (!may_refuse) return space->f_bavail >= data_bytes / space->f_frsize;
   // Gathered writes have been acknowledged, and must still fit.
   const uint64_t bytes = data_bytes + kRecordRoomBytes + uint64_t{wire::kGatheredBytesMax} * server.writes.holders();
-  if (!may_refuse) return space->f_bavail >= bytes / space->f_frsize;
   if (data_bytes != 0 && !server.store.has_room_for_data(bytes)) return false;
   const uint64_t percent = server.store.min_free_percent();
   return space->f_bavail >= std::max(space->f_blocks * percent / 200, kRecordRoomBytes / space->f_frsize) &&
@@ -67,14 +67,14 @@ bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client)
 }
 
 store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move) {
-  return {may_refuse, is_move,
+  return {is_move,
           [&server, may_refuse](uint64_t data_bytes) { return has_room_to_keep(server, may_refuse, data_bytes); }};
 }
 
 int prepare_keeping(ServerState& server, const Session& session, const wire::RequestView& request,
                     wire::ReplyBuilder& reply) {
   if (!server.past.layers.is_keeping() || server.access.is_read_only()) return 0;
-  // These make no record, but the steps after them cannot be refused.
+  // These make no record, but the steps after them should not have to wait for room.
   if (request.op() == wire::Op::kTxnPrepare || request.op() == wire::Op::kTxnMark)
     return has_room_to_keep(server, /*may_refuse=*/true, 0) ? 0 : ENOSPC;
   const auto erased = file_erased_by(request);

@@ -4,7 +4,9 @@
 
 #include "brick/base/status/status.h"
 #include "brick/server/state/reserve_policy.h"
+#include "brick/store/disk/small_file.h"
 #include "brick/store/past/merge.h"
+#include "brick/store/past/recovery.h"
 
 namespace voldfs::server {
 namespace {
@@ -25,7 +27,10 @@ void SnapshotUpkeep::run() {
   const store::DiskScope scope(&past_.disk);
   do {
     // A deleted layer that is missing must break the earlier snapshots before it is forgotten.
-    const auto done = past_.layers.check().and_then([this] { return merge_deleted(); });
+    auto done = past_.layers.check().and_then([this] { return merge_deleted(); });
+    // On a full disk the removed files wait where they are, which harms nobody.
+    if (const auto finished = store::past::finish_removals(past_); !finished && !store::is_full(finished.error()))
+      done = finished;
     const int error = done || done.error().code == EAGAIN || done.error().code == ECANCELED ? 0 : done.error().code;
     if (error_.exchange(error) != error && error != 0) spdlog::warn("snapshot_not_freed error={}", error);
     static_cast<void>(past_.layers.save_usage());  // estimates, which a full disk may refuse

@@ -45,6 +45,10 @@ Result<void> Keeper::put(const Need& need, const std::string& path, std::span<co
 }
 
 Result<void> Keeper::note_new(const RecordKey& key) {
+  // A file that a mover brings back may not have reached its layer since it left.
+  const auto is_in_transit = KeepingScope::is_move() ? exists_at(past_.dot, transit_path(key.id, true).c_str()) : false;
+  if (!is_in_transit) return fail(is_in_transit.error());
+  if (auto buried = *is_in_transit ? bury(key.id, true) : Result<void>(); !buried) return buried;
   return need(key).and_then([this](const Need& found) {
     return found.kind == Need::Kind::kAll ? put(found, found.paths.state(), {}) : Result<void>();
   });

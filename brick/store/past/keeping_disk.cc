@@ -50,10 +50,10 @@ Explained<void> KeepingDisk::attach(std::shared_ptr<BrickDirectory> directory) {
   });
 }
 
-// Succeeds if the change may go on: it is kept, or the snapshots are known to be broken.
+// Succeeds if the change may go on: it is kept, or the snapshots are known to be broken. Only damage breaks
+// them. Any other failure, such as a full disk, is the change's own, which can be repeated.
 Result<void> KeepingDisk::or_give_up(const Result<void>& kept) {
-  if (kept || !kept.error().is_errno()) return kept;
-  if (KeepingScope::may_refuse() && !past::is_lasting(kept.error(), past_->dot)) return kept;
+  if (kept || !kept.error().is_errno() || !past::is_lasting(kept.error(), past_->dot)) return kept;
   return inner_.vouch(past_->dot, past::kFolder, nullptr).and_then([&] {
     return past_->layers.mark_broken(past_->layers.now()->newest(), kept.error());
   });
@@ -123,8 +123,8 @@ Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const
   if (!held) return held.error().code == EPERM ? held : or_give_up(held).and_then(run);
   const auto done = is_unlink ? Result<void>() : result_of(call());
   const auto buried = keeper.bury(id, KeepingScope::is_move());
-  if (buried) return done;
-  const KeepingScope too_late({});
+  // The snapshots read the file in transit until finish_removals() succeeds.
+  if (buried || !past::is_lasting(buried.error(), past_->dot)) return done;
   return or_give_up(buried).and_then([&] {
     inner_.unlinkat(past_->dot, transit.c_str(), 0);  // or else the next start does
     return done;

@@ -8,8 +8,8 @@
 namespace voldfs::store {
 
 // Keeps what a change is about to destroy, if a snapshot needs it, and passes the change on to another disk
-// (docs/design/snapshots.md). Without a snapshot it adds no system call. past::KeepingScope says what happens if
-// something cannot be kept. Any thread.
+// (docs/design/snapshots.md). Without a snapshot it adds no system call. A change fails if there is no room to
+// keep what it destroys (past::KeepingScope). Any thread.
 class KeepingDisk : public Disk {
  public:
   explicit KeepingDisk(Disk& inner) : inner_(inner) {}

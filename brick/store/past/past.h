@@ -28,13 +28,12 @@ struct Past {
   RequestEpochs keepers{};  // those who may write to a layer that has been deleted since they looked
 };
 
-// Says what may be refused to the calling thread, and which room it has. Outside of any scope nothing may be refused,
-// and there is room until the disk says otherwise. Scopes nest.
+// Says which room the calling thread has for records. A change that cannot be kept fails with ENOSPC. Outside of any
+// scope there is room until the disk says otherwise. Scopes nest.
 class KeepingScope {
  public:
   struct Rules {
-    bool may_refuse = false;  // a change fails if it cannot be kept; otherwise the snapshots break
-    bool is_move = false;     // a file that is removed lives on at another brick
+    bool is_move = false;                                 // a file that is removed lives on at another brick
     std::function<bool(uint64_t data_bytes)> has_room{};  // 0: for the small records of one request
   };
 
@@ -43,7 +42,6 @@ class KeepingScope {
   KeepingScope(const KeepingScope&) = delete;
   KeepingScope& operator=(const KeepingScope&) = delete;
 
-  static bool may_refuse() { return innermost_ != nullptr && innermost_->rules_.may_refuse; }
   static bool is_move() { return innermost_ != nullptr && innermost_->rules_.is_move; }
   // ENOSPC. Small records are admitted all at once, so that a request does not fail between two steps.
   static Result<void> check_room(uint64_t data_bytes = 0) {

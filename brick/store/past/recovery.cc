@@ -5,6 +5,7 @@
 #include <unordered_map>
 
 #include "brick/base/disk/listing.h"
+#include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/reserve.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/past/keeper.h"
@@ -15,10 +16,26 @@ namespace {
 
 constexpr char kRootHandlePath[] = "past/root";
 
-Result<void> settle_leftover(Past& past, const std::string& name) {
+struct RemovedFile {
+  Id id{};
+  bool is_moved = false;
+};
+
+// Nothing: this entry of `tmp` is no removed file.
+std::optional<RemovedFile> removed_file_of(const std::string& name) {
   const Id id = id_of_record(name).value_or(Id{});
   for (const bool is_moved : {false, true})
-    if (tmp_path(name) == Keeper::transit_path(id, is_moved)) return Keeper(past, {id}).bury(id, is_moved);
+    if (tmp_path(name) == Keeper::transit_path(id, is_moved)) return RemovedFile{id, is_moved};
+  return std::nullopt;
+}
+
+// A power cut may have left the overwrite without the names of its pieces, so these cannot wait for room.
+Result<void> recover_pieces_on_loan(Past& past, const std::string& name) {
+  Reserve reserve(past.dot);
+  const auto recovered = recover_pieces(past, name);
+  if (recovered != fail(ENOSPC) || !reserve.is_supported()) return recovered;
+  reserve.refill();  // finds what the reserve holds
+  const Reserve::Loan loan(reserve, Reserve::Purpose::kUpkeep, Reserve::kFailuresMax);
   return recover_pieces(past, name);
 }
 
@@ -64,11 +81,9 @@ Result<void> recover(Past& past) {
   const auto names = names_in(past.dot, kTmpFolder);
   if (!names) return unless_absent(fail(names.error()));
   for (const std::string& name : *names) {
-    auto settled = settle_leftover(past, name);
-    if (Reserve reserve(past.dot); settled == fail(ENOSPC) && reserve.is_supported()) {
-      const Reserve::Loan loan(reserve, Reserve::Purpose::kUpkeep, Reserve::kFailuresMax);
-      settled = settle_leftover(past, name);
-    }
+    const auto file = removed_file_of(name);
+    auto settled = file ? Keeper(past, {file->id}).bury(file->id, file->is_moved) : recover_pieces_on_loan(past, name);
+    if (file && !settled && is_full(settled.error())) continue;  // it is left to finish_removals()
     if (!settled && (is_full(settled.error()) || is_lasting(settled.error(), past.dot)))
       settled = past.layers.mark_broken(past.layers.now()->newest(), settled.error());
     if (!settled) return settled;
@@ -79,6 +94,24 @@ Result<void> recover(Past& past) {
   if (const auto checked = check_handles(past, true); !checked)
     spdlog::warn("snapshot_handles_stale error={}", checked.error().code);
   return {};
+}
+
+Result<void> finish_removals(Past& past) {
+  const DiskScope below(&past.disk);
+  const auto names = names_in(past.dot, kTmpFolder);
+  if (!names) return unless_absent(fail(names.error()));
+  Result<void> all;
+  for (const std::string& name : *names) {
+    const auto file = removed_file_of(name);
+    if (!file) continue;
+    Keeper keeper(past, {file->id});
+    // A file that has its id is being revived.
+    const auto buried = find_id(past.dot, tmp_path(name).c_str()).and_then([&](const Id& id) {
+      return is_kept_id(id) ? keeper.bury(file->id, file->is_moved) : Result<void>();
+    });
+    if (!unless_absent(buried)) all = buried;
+  }
+  return all;
 }
 
 Result<void> prepare_folder(Past& past) {

@@ -27,11 +27,16 @@ namespace {
 class MortalDisk : public Disk {
  public:
   int64_t calls_left = INT64_MAX;
+  bool has_room_for_folders = true;
 
   int openat(int dir, const char* path, int flags, mode_t mode) override {
     return lives() ? Disk::openat(dir, path, flags, mode) : -1;
   }
-  int mkdirat(int dir, const char* path, mode_t mode) override { return lives() ? Disk::mkdirat(dir, path, mode) : -1; }
+  int mkdirat(int dir, const char* path, mode_t mode) override {
+    if (has_room_for_folders) return lives() ? Disk::mkdirat(dir, path, mode) : -1;
+    errno = ::faccessat(dir, path, F_OK, 0) == 0 ? EEXIST : ENOSPC;
+    return -1;
+  }
   int symlinkat(const char* target, int dir, const char* path) override {
     return lives() ? Disk::symlinkat(target, dir, path) : -1;
   }
@@ -306,7 +311,7 @@ TEST_F(KeptBrick, TruncationThatCannotFit_CopiesNothing) {
   for (const uint64_t span : {0, 1, 2}) ASSERT_TRUE(write("a", span * kSpanBytes, kPieceBytes));
   take();
   uint64_t room = 2 * kPieceBytes;
-  const KeepingScope request({.may_refuse = true, .has_room = [&](uint64_t bytes) { return bytes <= room; }});
+  const KeepingScope request({.has_room = [&](uint64_t bytes) { return bytes <= room; }});
   const auto prepare = [this] { return disk_->prepare_erasure(open("a").get(), 0, UINT64_MAX); };
   EXPECT_EQ(prepare(), fail(ENOSPC));
   EXPECT_EQ(count_records(1), 1);  // its state
@@ -327,22 +332,63 @@ TEST_F(KeptBrick, DescriptorOfARemovedFile_ChangesNoSnapshot) {
   EXPECT_EQ(files_at(1), expected_[1]);
 }
 
-TEST_F(KeptBrick, NoRoom_RefusesWhatItMay_AndOtherwiseBreaksTheSnapshotsDurably) {
+TEST_F(KeptBrick, NoRoom_RefusesTheChange_AndBreaksNoSnapshot) {
   create("a", Id::random());
   ASSERT_TRUE(write("a", 0, 100));
   take();
-  const auto never = [](uint64_t) { return false; };
   {
-    const KeepingScope request({.may_refuse = true, .has_room = never});
+    const KeepingScope request({.has_room = [](uint64_t) { return false; }});
     EXPECT_EQ(write("a", 0, 1), fail(ENOSPC));
     EXPECT_EQ(result_of(disk().unlinkat(store_->root(), "a", 0)), fail(ENOSPC));
   }
+  below_.has_room_for_folders = false;
+  EXPECT_EQ(write("a", 0, 1), fail(ENOSPC));
   EXPECT_EQ(live_files(), expected_[1]);
   EXPECT_EQ(files_at(1), expected_[1]);
-  const KeepingScope gathered({.has_room = never});
-  EXPECT_TRUE(write("a", 0, 1));
+}
+
+TEST_F(KeptBrick, RemovedFile_HasNoRoomInItsLayer_WaitsAndIsRead) {
+  create("a", Id{{1}});
+  ASSERT_TRUE(write("a", 0, 100));
+  take();
+  create("b", Id{{2}});  // makes the folders of the root's records
+  below_.has_room_for_folders = false;
+  ASSERT_EQ(disk().unlinkat(store_->root(), "a", 0), 0);
+  EXPECT_EQ(files_at(1), expected_[1]);
   restart();
-  EXPECT_EQ(view(1).check(), fail(EIO));
+  EXPECT_EQ(finish_removals(past()), fail(ENOSPC));
+  EXPECT_EQ(files_at(1), expected_[1]);
+  below_.has_room_for_folders = true;
+  EXPECT_TRUE(finish_removals(past()));
+  EXPECT_THAT(names_in(past().dot, kTmpFolder).value(), ::testing::IsEmpty());
+  EXPECT_EQ(files_at(1), expected_[1]);
+}
+
+TEST_F(KeptBrick, MovedFile_ComesBackBeforeItHasReachedItsLayer_IsKept) {
+  const Id id{{1}};
+  create("a", id);
+  ASSERT_TRUE(write("a", 0, 100));
+  take();
+  create("b", Id{{2}});
+  const KeepingScope mover({.is_move = true});
+  below_.has_room_for_folders = false;
+  ASSERT_EQ(disk().unlinkat(store_->root(), "a", 0), 0);
+  below_.has_room_for_folders = true;
+  create("a", id);
+  EXPECT_TRUE(finish_removals(past()));
+  EXPECT_EQ(files_at(1), expected_[1]);
+}
+
+TEST_F(KeptBrick, RenamedFile_IsRemovedBeforeItsOnlySnapshotIsMerged_LeavesNoHandle) {
+  const Id id = Id::random();
+  take();
+  create("a", id);
+  take();
+  ASSERT_EQ(disk().renameat(store_->root(), "a", store_->root(), "b"), 0);
+  remove(2);
+  ASSERT_EQ(disk().unlinkat(store_->root(), "b", 0), 0);
+  ASSERT_TRUE(merge());
+  EXPECT_EQ(read_value(past().dot, RecordPaths(1, RecordKey::file(id)).handle()).value(), std::nullopt);
 }
 
 TEST_F(KeptBrick, LayerWhoseCommitWasMissed_IsReadUntilItIsDeleted) {
