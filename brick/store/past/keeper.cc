@@ -6,6 +6,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/past/trim.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store::past {
@@ -123,6 +124,8 @@ Result<void> Keeper::bury(const Id& id, bool is_moved) {
   // With a second link it still has its name: the rename that was to replace it has not happened.
   if (!found->is_old() || file.st_nlink > 1) return result_of(disk().unlinkat(past_.dot, path.c_str(), 0));
   if (auto marked = set_id_at(past_.dot, path.c_str(), is_moved ? kMovedId : kRemovedId); !marked) return marked;
+  if (found->kind == Need::Kind::kButState) trim_removed_file(past_.dot, path, found->paths);
+  if (::fstatat(past_.dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
   return past_.records.rename(path, *found->layer, found->paths.gone()).map([&] {
     found->layer->add({file.st_blocks * S_BLKSIZE, 1});
     past_.records.note_record();

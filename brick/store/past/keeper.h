@@ -57,7 +57,8 @@ class Keeper {
 
   // A removed file passes through this path, where a start finds it.
   static std::string transit_path(const Id& id, bool is_moved);
-  // Takes it from there into its layer, or removes it if no snapshot needs it. After a failure it is still there.
+  // Takes it from there into its layer, without the data that no snapshot reads, or removes it if none needs it. After
+  // a failure it is still there.
   Result<void> bury(const Id& id, bool is_moved);
 
  private:

@@ -9,6 +9,7 @@
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/past/records.h"
+#include "brick/store/past/trim.h"
 #include "brick/wire/steps.h"
 
 namespace voldfs::store::past {
@@ -39,7 +40,7 @@ class IdMerge {
     if (done) done = merge(own_.cut(), false);
     if (done) done = merge(own_.handle(), true);
     if (done) done = merge(own_.state(), false);
-    if (done) done = merge(own_.gone(), true);
+    if (done) done = merge_removed_file();
     return done.map([] { return true; });
   }
 
@@ -97,6 +98,18 @@ class IdMerge {
         disk().fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                          static_cast<off_t>(number % kSpanPieces * kPieceBytes), kPieceBytes);
     });
+  }
+
+  // The older snapshot may show less of the file than the deleted one did.
+  Result<void> merge_removed_file() {
+    const std::string path = own_.gone();
+    struct stat before {
+    }, after{};
+    if (::fstatat(past_.dot, path.c_str(), &before, AT_SYMLINK_NOFOLLOW) != 0) return unless_absent(fail_errno());
+    if (into_ != nullptr) trim_removed_file(past_.dot, path, older_);
+    if (::fstatat(past_.dot, path.c_str(), &after, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
+    from_.add({(after.st_blocks - before.st_blocks) * S_BLKSIZE, 0});
+    return merge(path, true);
   }
 
   // Moves the record, if it exists, to the older layer. Removes it instead if that does not need it, or has its own.

@@ -233,6 +233,20 @@ class KeptBrick : public ::testing::Test {
                          [](const auto& each) { return each.is_symlink() || !each.is_directory(); });
   }
 
+  // Of the files in all layers.
+  uint64_t kept_bytes() {
+    uint64_t bytes = 0;
+    for (const auto& layer : past().layers.now()->all) {
+      for (const auto& each :
+           std::filesystem::recursive_directory_iterator(options_.path + "/.voldfs/" + layer_path(layer->number))) {
+        struct stat record {};
+        if (::lstat(each.path().c_str(), &record) == 0 && S_ISREG(record.st_mode))
+          bytes += record.st_blocks * S_BLKSIZE / record.st_nlink;
+      }
+    }
+    return bytes;
+  }
+
   std::mt19937_64 random_{test::begin_with_seed()};
   ScratchDirectory scratch_;
   StoreOptions options_;
@@ -389,6 +403,32 @@ TEST_F(KeptBrick, RenamedFile_IsRemovedBeforeItsOnlySnapshotIsMerged_LeavesNoHan
   ASSERT_EQ(disk().unlinkat(store_->root(), "b", 0), 0);
   ASSERT_TRUE(merge());
   EXPECT_EQ(read_value(past().dot, RecordPaths(1, RecordKey::file(id)).handle()).value(), std::nullopt);
+}
+
+TEST_F(KeptBrick, GrownFile_IsRemoved_KeepsWhatTheSnapshotsShow) {
+  create("log", Id::random());
+  ASSERT_TRUE(write("log", 0, 6));
+  take();
+  ASSERT_TRUE(write("log", 6, 4 * kPieceBytes));
+  take();
+  ASSERT_TRUE(write("log", 6 + 4 * kPieceBytes, 4 * kPieceBytes));
+  ASSERT_EQ(disk().unlinkat(store_->root(), "log", 0), 0);
+  EXPECT_LT(kept_bytes(), 5 * kPieceBytes);
+  EXPECT_EQ(files_at(2), expected_[2]);
+  remove(2);
+  ASSERT_TRUE(merge());
+  EXPECT_LT(kept_bytes(), kPieceBytes);
+  EXPECT_EQ(files_at(1), expected_[1]);
+}
+
+TEST_F(KeptBrick, OverwrittenFile_IsRemoved_KeepsOnlyTheOldData) {
+  create("image", Id::random());
+  ASSERT_TRUE(write("image", 0, 4 * kPieceBytes));
+  take();
+  ASSERT_TRUE(write("image", 0, kPieceBytes) && write("image", 2 * kPieceBytes, 2 * kPieceBytes));
+  ASSERT_EQ(disk().unlinkat(store_->root(), "image", 0), 0);
+  EXPECT_LT(kept_bytes(), 5 * kPieceBytes);
+  EXPECT_EQ(files_at(1), expected_[1]);
 }
 
 TEST_F(KeptBrick, LayerWhoseCommitWasMissed_IsReadUntilItIsDeleted) {

@@ -1,0 +1,60 @@
+#include "brick/store/past/trim.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "brick/store/disk/disk.h"
+
+namespace voldfs::store::past {
+namespace {
+
+// A user's rm waits for the trim, so further pieces keep their blocks in the file.
+constexpr size_t kTrimmedPiecesMax = 65'536, kPunchedHolesMax = 1'024;
+
+// REQUIRES: the numbers ascend.
+Result<void> punch_pieces(int fd, std::span<const uint64_t> pieces) {
+  for (size_t holes = 0; !pieces.empty() && holes < kPunchedHolesMax; ++holes) {
+    size_t count = 1;
+    while (count < pieces.size() && pieces[count] == pieces.front() + count) ++count;
+    if (disk().fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                         static_cast<off_t>(pieces.front() * kPieceBytes),
+                         static_cast<off_t>(count * kPieceBytes)) != 0)
+      return fail_errno();
+    pieces = pieces.subspan(count);
+  }
+  return {};
+}
+
+Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths& records) {
+  struct stat file {};
+  if (::fstatat(dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return unless_absent(fail_errno());
+  if (!S_ISREG(file.st_mode) || file.st_blocks == 0) return {};
+  const auto value = read_value(dot, records.state());
+  if (!value) return fail(value.error());
+  if (!*value || (*value)->empty()) return {};
+  const auto state = State::decode(**value);
+  const auto cut = state ? read_cut(dot, records) : fail(state.error());
+  const auto pieces = cut ? list_pieces(dot, records, 0, kTrimmedPiecesMax) : fail(cut.error());
+  if (!pieces) return fail(pieces.error());
+  // A cut within a block writes zeros, which could outlive a power cut that undoes the file's removal.
+  const off_t block = file.st_blksize;
+  const off_t needed = (static_cast<off_t>(std::min(state->attr.size, *cut)) + block - 1) / block * block;
+  const bool is_longer = std::max<off_t>(file.st_size, file.st_blocks * S_BLKSIZE) > needed;
+  if (!is_longer && pieces->empty()) return {};
+  const unique_fd fd(::openat(dot, path.c_str(), O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!fd || (is_longer && disk().ftruncate(fd.get(), std::min(file.st_size, needed)) != 0)) return fail_errno();
+  return punch_pieces(fd.get(), *pieces);
+}
+
+}  // namespace
+
+void trim_removed_file(int dot, const std::string& path, const RecordPaths& records) {
+  if (const auto trimmed = trim_to_records(dot, path, records); !trimmed)
+    spdlog::warn("snapshot_file_not_trimmed path={} error={}", path, trimmed.error().code);
+}
+
+}  // namespace voldfs::store::past
