@@ -6,6 +6,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/past/merge.h"
 #include "brick/store/past/trim.h"
 #include "brick/wire/status.h"
 
@@ -17,6 +18,15 @@ Result<Entry> Entry::at(int dir, const char* path) {
   const auto occupant = parent ? read_occupant(dir, path) : fail(parent.error());
   if (!occupant) return fail(occupant.error());
   return Entry{dir, path, *parent, *occupant};
+}
+
+bool Entry::is_nameless(int dot) const {
+  const auto is_same = [&](const char* own, const char* folder) {
+    struct stat one {
+    }, other{};
+    return ::fstatat(dir, own, &one, 0) == 0 && ::fstatat(dot, folder, &other, 0) == 0 && one.st_ino == other.st_ino;
+  };
+  return parent.is_none() && !is_directory() && (is_same(".", "open") || is_same("..", "mover"));
 }
 
 // A deleted layer takes an id's records for as long as it has some, so that no change waits for their merge.
@@ -39,6 +49,30 @@ Result<Need> Keeper::need(const RecordKey& key) const {
     if (at == 0) return Need{kAll, layer, paths};
   }
   return Need{};
+}
+
+// The file's last handle was kept when it lost its name.
+Result<Need> Keeper::need_of_nameless(const Id& id) {
+  const RecordKey key = RecordKey::file(id);
+  Need found;
+  std::vector<Layer*> later;  // that have records of it, the oldest first
+  for (size_t at = set_->all.size(); at-- > 0 && found.layer == nullptr;) {
+    Layer* const layer = set_->all[at].get();
+    if (set_->list.is_broken(layer->number)) break;
+    const RecordPaths paths(layer->number, key);
+    const auto value = disk().vouch(past_.dot, bucket_path(layer->number, id.bytes[0]).c_str(), nullptr).and_then([&] {
+      return read_value(past_.dot, paths.state());
+    });
+    const auto is_gone = value ? exists_at(past_.dot, paths.gone().c_str()) : fail(value.error());
+    const auto had_name = is_gone ? exists_at(past_.dot, paths.handle().c_str()) : is_gone;
+    if (!had_name) return fail(had_name.error());
+    if (*is_gone || (*value && (*value)->empty())) break;
+    if (*had_name) found = {*value || !later.empty() ? Need::Kind::kButState : Need::Kind::kAll, layer, paths};
+    else if (*value) later.insert(later.begin(), layer);
+  }
+  for (Layer* const layer : later)
+    if (auto merged = merge_records(past_, key, *layer, found.layer); !merged) return fail(merged.error());
+  return found;
 }
 
 Result<void> Keeper::put(const Need& need, const std::string& path, std::span<const std::byte> value) {
@@ -115,19 +149,21 @@ std::string Keeper::transit_path(const Id& id, bool is_moved) {
 }
 
 Result<void> Keeper::bury(const Id& id, bool is_moved) {
+  return need(RecordKey::file(id)).and_then([&](const Need& found) { return bury(id, is_moved, found); });
+}
+
+Result<void> Keeper::bury(const Id& id, bool is_moved, const Need& need) {
   const RootScope root;
   const std::string path = transit_path(id, is_moved);
-  const auto found = need(RecordKey::file(id));
-  if (!found) return fail(found.error());
   struct stat file {};
   if (::fstatat(past_.dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
   // With a second link it still has its name: the rename that was to replace it has not happened.
-  if (!found->is_old() || file.st_nlink > 1) return result_of(disk().unlinkat(past_.dot, path.c_str(), 0));
+  if (!need.is_old() || file.st_nlink > 1) return result_of(disk().unlinkat(past_.dot, path.c_str(), 0));
   if (auto marked = set_id_at(past_.dot, path.c_str(), is_moved ? kMovedId : kRemovedId); !marked) return marked;
-  if (found->kind == Need::Kind::kButState) trim_removed_file(past_.dot, path, found->paths);
+  if (need.kind == Need::Kind::kButState) trim_removed_file(past_.dot, path, need.paths);
   if (::fstatat(past_.dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
-  return past_.records.rename(path, *found->layer, found->paths.gone()).map([&] {
-    found->layer->add({file.st_blocks * S_BLKSIZE, 1});
+  return past_.records.rename(path, *need.layer, need.paths.gone()).map([&] {
+    need.layer->add({file.st_blocks * S_BLKSIZE, 1});
     past_.records.note_record();
   });
 }

@@ -31,6 +31,8 @@ struct Entry {
   static Result<Entry> at(int dir, const char* path);
   Id inode() const { return occupant.brick.is_none() ? occupant.object : Id{}; }  // none for a stub too
   bool is_directory() const { return occupant.type == wire::ObjectType::kDirectory; }
+  // Whether it lies among the removed files that are still open, or a mover's copies. No snapshot shows those entries.
+  bool is_nameless(int dot) const;
   RecordKey key() const { return {inode(), is_directory()}; }
 };
 
@@ -43,6 +45,10 @@ class Keeper {
 
   const LayerSet& set() const { return *set_; }
   Result<Need> need(const RecordKey& key) const;
+
+  // For a file without a name that is about to go. Only the snapshots from before it lost its name need it, so this
+  // moves its later records to the layer of the last of those, or drops them. After a failure need() is still right.
+  Result<Need> need_of_nameless(const Id& id);
 
   Result<void> note_new(const RecordKey& key);
   // Of `path` in `at`, or of `at`. kStaleHandle: the inode has been removed and kept since its id was read.
@@ -60,6 +66,7 @@ class Keeper {
   // Takes it from there into its layer, without the data that no snapshot reads, or removes it if none needs it. After
   // a failure it is still there.
   Result<void> bury(const Id& id, bool is_moved);
+  Result<void> bury(const Id& id, bool is_moved, const Need& need);
 
  private:
   Result<void> put(const Need& need, const std::string& path, std::span<const std::byte> value);

@@ -109,8 +109,12 @@ Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const
   struct stat inode {};
   if (::fstatat(entry.dir, entry.name, &inode, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
   const bool lives_on = !entry.is_directory() && inode.st_nlink > 1;
-  const auto need = lives_on || entry.is_directory() ? keeper.keep_state(entry.key(), entry.dir, entry.name)
-                                                     : keeper.need(entry.key());
+  const bool is_nameless = entry.is_nameless(past_->dot);
+  if (lives_on && is_nameless) return run();
+  auto need = lives_on || entry.is_directory() ? keeper.keep_state(entry.key(), entry.dir, entry.name)
+                                               : keeper.need(entry.key());
+  if (is_nameless && need && need->is_old())
+    need = keeper.need_of_nameless(id).or_else([&](Error) { return keeper.need(entry.key()); });
   if (!need || lives_on) return or_give_up(need ? keeper.keep_track(entry) : fail(need.error())).and_then(run);
   if (!need->is_old() || entry.is_directory()) return run().map([&] { keeper.forget_if_new(entry.key()); });
 
@@ -122,7 +126,7 @@ Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const
   }
   if (!held) return held.error().code == EPERM ? held : or_give_up(held).and_then(run);
   const auto done = is_unlink ? Result<void>() : result_of(call());
-  const auto buried = keeper.bury(id, KeepingScope::is_move());
+  const auto buried = keeper.bury(id, KeepingScope::is_move(), *need);
   // The snapshots read the file in transit until finish_removals() succeeds.
   if (buried || !past::is_lasting(buried.error(), past_->dot)) return done;
   return or_give_up(buried).and_then([&] {

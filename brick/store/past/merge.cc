@@ -184,6 +184,14 @@ Result<void> merge_bucket(Past& past, Layer& layer, uint8_t bucket, const RunSte
 
 }  // namespace
 
+Result<void> merge_records(Past& past, const RecordKey& key, Layer& from, Layer* into) {
+  const RootScope root;
+  Result<bool> is_done = false;
+  while (is_done == false) is_done = IdMerge(past, key, from, into).step();
+  past.records.note_record();
+  return is_done.map([](bool) {});
+}
+
 Result<void> merge_layer(Past& past, Layer& layer, const RunStep& run, const std::stop_token& stop) {
   const DiskScope below(&past.disk);
   const RootScope root;

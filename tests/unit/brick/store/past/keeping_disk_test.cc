@@ -95,7 +95,7 @@ class KeptBrick : public ::testing::Test {
 
   void restart() {
     if (store_) store_->abandon();
-    store_.reset(), scope_.reset();
+    store_.reset(), scope_.reset(), nameless_.reset();
     below_.calls_left = INT64_MAX;
     disk_ = std::make_unique<KeepingDisk>(below_);
     scope_.emplace(disk_.get());
@@ -152,6 +152,15 @@ class KeptBrick : public ::testing::Test {
     return done;
   }
 
+  // Removes the file's last name, and returns a descriptor that keeps it in use until release().
+  unique_fd remove_open(const std::string& name) {
+    unique_fd fd = open(name);
+    const Id id = get_id(fd.get()).value();
+    EXPECT_TRUE(store_->open_files().hold(id));
+    return store_->open_files().keep(store_->root(), name.c_str(), id) ? std::move(fd) : (release(fd), unique_fd());
+  }
+  void release(const unique_fd& fd) { store_->open_files().release(get_id(fd.get()).value()); }
+
   void revive_any(const std::string& name) {
     if (removed_.empty() || expected_.empty()) return;
     const Id id = removed_.at(draw(removed_.size()));
@@ -169,7 +178,7 @@ class KeptBrick : public ::testing::Test {
     const unique_fd fd = open(name);
     if (!fd) return draw(2) == 0 ? revive_any(name) : create(name, Id::random());
     const Id id = get_id(fd.get()).value();
-    switch (draw(20)) {
+    switch (draw(24)) {
       case 0: disk().unlinkat(root, name.c_str(), 0), removed_.push_back(id); break;
       case 1: disk().renameat2(root, name.c_str(), root, other.c_str(), draw(2) * RENAME_EXCHANGE); break;
       case 2: disk().linkat(root, name.c_str(), root, other.c_str(), 0); break;
@@ -185,6 +194,12 @@ class KeptBrick : public ::testing::Test {
         disk().fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, any_offset(), 1 + any_offset());
         break;
       case 12 ... 13: std::ignore = merge(); break;
+      case 14 ... 15:
+        if (nameless_) release(std::exchange(nameless_, {}));
+        else if (State::of_inode(fd.get())->attr.nlink == 1) nameless_ = remove_open(name), removed_.push_back(id);
+        break;
+      case 16: disk().ftruncate(nameless_.get(), any_offset()); break;
+      case 17: disk().pwrite(nameless_.get(), Bytes(100, std::byte{1}), any_offset(), 0); break;
       default: std::ignore = write(name, any_offset(), 1 + draw(kPieceBytes));
     }
   }
@@ -256,6 +271,7 @@ class KeptBrick : public ::testing::Test {
   std::unique_ptr<Store> store_;
   std::map<uint32_t, Files> expected_;
   std::vector<Id> removed_;
+  unique_fd nameless_;  // a removed file that is still open
   Bytes buffer_ = Bytes(kWindowBytes);
 };
 
@@ -429,6 +445,39 @@ TEST_F(KeptBrick, OverwrittenFile_IsRemoved_KeepsOnlyTheOldData) {
   ASSERT_EQ(disk().unlinkat(store_->root(), "image", 0), 0);
   EXPECT_LT(kept_bytes(), 5 * kPieceBytes);
   EXPECT_EQ(files_at(1), expected_[1]);
+}
+
+TEST_F(KeptBrick, TemporaryFile_HasNoNameAtAnySnapshot_IsNotKept) {
+  take();
+  create("tmp", Id::random());
+  ASSERT_TRUE(write("tmp", 0, kPieceBytes));
+  const unique_fd fd = remove_open("tmp");
+  take();
+  ASSERT_TRUE(disk().write_all(fd.get(), Bytes(2 * kPieceBytes), 0));
+  take();
+  below_.has_room_for_folders = false;
+  release(fd);
+  EXPECT_EQ(store_->open_files().nameless_count(), 0);
+  EXPECT_EQ(count_records(2) + count_records(3), 0);
+  EXPECT_THAT(names_in(past().dot, kTmpFolder).value(), ::testing::IsEmpty());
+}
+
+TEST_F(KeptBrick, RemovedLog_StaysOpenOverSnapshots_GoesWithTheLastThatShowsIt) {
+  create("log", Id::random());
+  ASSERT_TRUE(write("log", 0, 6));
+  take();
+  const unique_fd fd = remove_open("log");
+  for (const uint64_t pieces : {1, 2}) {
+    take();
+    ASSERT_TRUE(disk().write_all(fd.get(), Bytes(pieces * kPieceBytes, std::byte{0xff}), 3));
+  }
+  release(fd);
+  EXPECT_EQ(count_records(2) + count_records(3), 0);
+  EXPECT_LT(kept_bytes(), kPieceBytes);
+  EXPECT_EQ(files_at(1), expected_[1]);
+  remove(1);
+  ASSERT_TRUE(merge());
+  EXPECT_EQ(kept_bytes(), 0);
 }
 
 TEST_F(KeptBrick, LayerWhoseCommitWasMissed_IsReadUntilItIsDeleted) {
