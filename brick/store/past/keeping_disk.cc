@@ -244,6 +244,8 @@ Result<bool> KeepingDisk::prepare_erasure(int fd, uint64_t begin, uint64_t end) 
   const past::Loss rest{fd, *id, prepared_until(erasure), end, true};
   const auto fits = rest.begin == begin ? past::check_room_for_erasure(*past_, rest) : Result<void>();
   const auto next = fits.and_then([&] { return keep_some(rest); });
+  if (next == fail(ENOSPC) && end == UINT64_MAX)
+    return past::plan_first_cut(*past_, rest).map([](uint64_t) { return true; });
   if (!next || *next >= end) return next.map([](uint64_t) { return true; });
   const MutexLock lock(mutex_);
   if (erasures_.size() == kErasuresMax) erasures_.clear();
@@ -282,14 +284,28 @@ ssize_t KeepingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t
   return kept ? inner_.copy_file_range(from, from_offset, to, to_offset, size) : failed_with(kept.error());
 }
 
+// On a full disk, what the file has grown by since the snapshot goes first, and makes room for the copy of the rest.
+int KeepingDisk::set_size(int fd, off_t size, const std::function<int(off_t)>& call) {
+  auto kept = keep_data(fd, size, UINT64_MAX, true);
+  if (kept == fail(ENOSPC)) {
+    const DiskScope below(&inner_);
+    kept = past::find_id(fd)
+               .and_then([&](const Id& id) {
+                 return past::plan_first_cut(*past_, {fd, id, static_cast<uint64_t>(size), UINT64_MAX, true});
+               })
+               .and_then([&](uint64_t first) { return result_of(call(static_cast<off_t>(first))); });
+    const KeepingScope unchecked({});  // the disks report the freed room only later
+    if (kept) kept = keep_data(fd, size, UINT64_MAX, true);
+  }
+  return kept ? call(size) : failed_with(kept.error());
+}
+
 int KeepingDisk::ftruncate(int fd, off_t size) {
-  const auto kept = keep_data(fd, size, UINT64_MAX, true);
-  return kept ? inner_.ftruncate(fd, size) : failed_with(kept.error());
+  return set_size(fd, size, [&](off_t to) { return inner_.ftruncate(fd, to); });
 }
 
 int KeepingDisk::truncate(int fd, off_t size) {
-  const auto kept = keep_data(fd, size, UINT64_MAX, true);
-  return kept ? inner_.truncate(fd, size) : failed_with(kept.error());
+  return set_size(fd, size, [&](off_t to) { return inner_.truncate(fd, to); });
 }
 
 int KeepingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {

@@ -17,8 +17,8 @@ class KeepingDisk : public Disk {
   Explained<void> attach(std::shared_ptr<BrickDirectory> directory);
   past::Past& past() { return *past_; }
 
-  // Keeps a part of what a truncation or a punch of this range will destroy. True: all is kept. ENOSPC comes
-  // before the first copy.
+  // Keeps a part of what a truncation or a punch of this range will destroy. True: all is kept, or the
+  // truncation will make the room for the rest itself. ENOSPC comes before the first copy.
   Result<bool> prepare_erasure(int fd, uint64_t begin, uint64_t end);
 
   int openat(int dir, const char* path, int flags, mode_t mode) override;
@@ -80,6 +80,7 @@ class KeepingDisk : public Disk {
   Result<uint64_t> keep_some(const past::Loss& loss);
   uint64_t prepared_until(const Erasure& erasure);
   Result<void> keep_data(int fd, uint64_t begin, uint64_t size, bool erases);
+  int set_size(int fd, off_t size, const std::function<int(off_t)>& call);
   Result<void> before_fsync();
 
   Disk& inner_;

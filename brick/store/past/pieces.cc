@@ -204,6 +204,20 @@ Id lock_of_span(const Copy& copy) {
   return Id::from_bytes(&hash);
 }
 
+// The bytes that the loss still has to keep. It counts without the id's lock.
+Result<uint64_t> count_unkept(const Past& past, const Loss& loss, const Need& need, uint64_t limit) {
+  const auto source = reopen_for_reading(loss.fd);
+  uint64_t bytes = 0;
+  auto data = source ? next_data(source->get(), loss.begin - loss.begin % kPieceBytes) : fail(source.error());
+  while (data && *data < std::min(loss.end, limit)) {
+    const uint64_t piece = *data / kPieceBytes;
+    if (exists_at(past.dot, need.paths.piece(piece).c_str()) == false)
+      bytes += std::min(kPieceBytes, limit - piece * kPieceBytes);
+    data = next_data(source->get(), (piece + 1) * kPieceBytes);
+  }
+  return data.map([&](uint64_t) { return bytes; });
+}
+
 }  // namespace
 
 // The id's lock is not held over the copy, so changes of what is kept already go on.
@@ -228,19 +242,29 @@ Result<uint64_t> keep_first_span(Past& past, const Loss& loss) {
   return next.map([&](uint64_t at) { return at < copy->limit ? at : UINT64_MAX; });
 }
 
-// It counts without the id's lock, and only on a disk that cannot take the whole range.
+// It counts only on a disk that cannot take the whole range.
 Result<void> check_room_for_erasure(Past& past, const Loss& loss) {
   const auto need = Keeper(past, {loss.id}).keep_state(RecordKey::file(loss.id), loss.fd);
   const auto limit = need ? limit_of(past, *need) : fail(need.error());
   if (!limit) return fail(limit.error());
   const uint64_t end = std::min(loss.end, *limit);
   if (end <= loss.begin + kSpanBytes || KeepingScope::check_room(end - loss.begin)) return {};
-  const auto source = reopen_for_reading(loss.fd);
-  uint64_t bytes = 0;
-  auto data = source ? next_data(source->get(), loss.begin) : fail(source.error());
-  for (; data && *data < end; data = next_data(source->get(), (*data / kPieceBytes + 1) * kPieceBytes))
-    if (exists_at(past.dot, need->paths.piece(*data / kPieceBytes).c_str()) == false) bytes += kPieceBytes;
-  return data ? KeepingScope::check_room(bytes) : fail(data.error());
+  return count_unkept(past, loss, *need, *limit).and_then(KeepingScope::check_room);
+}
+
+Result<uint64_t> plan_first_cut(Past& past, const Loss& loss) {
+  constexpr uint64_t kFolderBytes = uint64_t{64} << 10;  // for the names of the pieces
+  const auto need = Keeper(past, {loss.id}).keep_state(RecordKey::file(loss.id), loss.fd);
+  const auto limit = need ? limit_of(past, *need) : fail(need.error());
+  const auto unkept = limit ? count_unkept(past, loss, *need, *limit) : limit;
+  if (!unkept) return unkept;
+  struct stat file {};
+  if (::fstat(loss.fd, &file) != 0) return fail_errno();
+  const uint64_t size = std::max(*limit, loss.begin), allocated = file.st_blocks * S_BLKSIZE;
+  if (static_cast<uint64_t>(file.st_size) <= size || allocated <= size) return fail(ENOSPC);
+  const uint64_t freed = allocated - size, needed = *unkept + kFolderBytes;
+  if (freed >= needed) return size;
+  return KeepingScope::check_room(needed - freed).map([&] { return size; });
 }
 
 Result<void> recover_pieces(Past& past, const std::string& name) {

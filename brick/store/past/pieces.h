@@ -20,6 +20,10 @@ Result<uint64_t> keep_first_span(Past& past, const Loss& loss);
 // ENOSPC: not all of a long erasure could be kept, so a beginning would only fill the disk.
 Result<void> check_room_for_erasure(Past& past, const Loss& loss);
 
+// For a truncation that has met ENOSPC. Returns a size to which the file can be cut first, because no snapshot needs
+// what lies beyond it. ENOSPC: that would not make enough room to keep the rest.
+Result<uint64_t> plan_first_cut(Past& past, const Loss& loss);
+
 // For a start: completes what a crash has left in `tmp` under this name, if that is a whole copy of pieces.
 Result<void> recover_pieces(Past& past, const std::string& name);
 

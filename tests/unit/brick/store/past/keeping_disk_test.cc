@@ -350,6 +350,23 @@ TEST_F(KeptBrick, TruncationThatCannotFit_CopiesNothing) {
   EXPECT_EQ(count_records(1), 4);
 }
 
+TEST_F(KeptBrick, TruncationWithoutRoom_SucceedsOnlyIfTheNewDataMakesEnough) {
+  create("log", Id::random());
+  ASSERT_TRUE(write("log", 0, 2 * kPieceBytes));
+  take();
+  const KeepingScope request({.has_room = [](uint64_t bytes) { return bytes == 0; }});
+  ASSERT_TRUE(write("log", 2 * kPieceBytes, kPieceBytes));
+  const Files before = live_files();
+  EXPECT_EQ(disk_->prepare_erasure(open("log").get(), 0, UINT64_MAX), fail(ENOSPC));
+  EXPECT_EQ(result_of(disk().ftruncate(open("log").get(), 0)), fail(ENOSPC));
+  EXPECT_EQ(live_files(), before);
+  ASSERT_TRUE(write("log", 3 * kPieceBytes, 2 * kPieceBytes));
+  EXPECT_EQ(disk_->prepare_erasure(open("log").get(), 0, UINT64_MAX), true);
+  EXPECT_EQ(disk().ftruncate(open("log").get(), 0), 0);
+  EXPECT_EQ(State::of_inode(open("log").get())->attr.size, 0);
+  EXPECT_EQ(files_at(1), expected_[1]);
+}
+
 TEST_F(KeptBrick, DescriptorOfARemovedFile_ChangesNoSnapshot) {
   create("a", Id::random());
   ASSERT_TRUE(write("a", 0, 100));
