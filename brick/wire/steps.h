@@ -25,6 +25,7 @@ enum class Step : uint16_t {
   kReportPut = 7,     // Range with size 1 to store it; data: JSON
   kReportGet = 8,     // -> JSON
   kLeftovers = 9,     // -> sentences, each ended by NUL
+  kRoomGet = 10,      // -> u64: how many records of snapshots a mover may still cause
   // Directories
   kNameGet = 16,        // Id of the directory; name -> EntryBody
   kWatch = 17,          // Id
