@@ -81,6 +81,8 @@ class DirectoryWalk {
       const Result<void> result = results ? (*results)[i] : fail(EBUSY);
       if (result) ++pass_.done, run_.progress.directories += work_ == DirectoryWork::kFlip ? 1 : 0;
       else if (result.error().code == ETXTBSY && listed != nullptr && dirs.size() > 1) listed->push_back(dirs[i]);
+      else if (result.error().code == TaskRun::kNoRoomForRecords)
+        ++pass_.left, waiting_.add({}, run_.explain(result.error()));
       else postpone(dirs[i]->id(), reason_of(result.error()));
     }
     return run_.checkpoint();

@@ -118,6 +118,9 @@ Result<void> FilePass::visit_page(const NodePtr& dir, std::span<const DirentView
       sweeps.add(run_.own, wire::Step::kShadowSweep, {wire::bytes_of(ref), entry.name},
                  [&](const StepPlan::Outcome& swept) {
                    if (!swept && !is_gone(swept.error()) && swept.error().code != EEXIST) look_again(dir->id());
+                   if (swept != fail(ENOSPC)) return;
+                   run_.short_of_room = run_.own;
+                   waiting_.add({}, run_.explain(Error(TaskRun::kNoRoomForRecords)));
                  });
       continue;
     }
@@ -179,7 +182,9 @@ Result<void> FilePass::move_batch(SubvolumeId target, Batch batch) {
   }
   for (size_t i = 0; i < batch.files.size(); ++i) {
     const Result<void>& result = (*results)[i];
-    const bool is_full = !result && (result.error().code == ENOSPC || result.error().code == EDQUOT);
+    const int code = result ? 0 : result.error().code;
+    const bool is_full =
+        code == ENOSPC || code == EDQUOT || (code == TaskRun::kNoRoomForRecords && run_.short_of_room == target);
     if (result) ++run_.progress.files, run_.progress.bytes += batch.files[i].bytes;
     else if (is_full && !batch.fallbacks[i].empty()) enqueue(std::move(batch.files[i]), std::move(batch.fallbacks[i]));
     else note_failure(batch.files[i], result.error());
@@ -198,6 +203,9 @@ void FilePass::note_failure(const MovingFile& file, const Error& error) {
     case ENOLINK: return must_move ? postpone(file, "No name leads to it. If that lasts, run voldcheck.") : void();
     case ENOSPC:
     case EDQUOT: return must_move ? postpone(file, "No other brick has room for it.") : void(++run_.progress.skipped);
+    case TaskRun::kNoRoomForRecords:
+      for (const MovingFile::Name& name : file.names) look_again(name.dir->id());
+      return waiting_.add({}, run_.explain(error));
     default: break;
   }
   std::string reason = error.code == EBADMSG

@@ -9,6 +9,7 @@
 #include "dht/node/refs.h"
 #include "dht/rebalance/brick_walk.h"
 #include "dht/rebalance/directory_copies.h"
+#include "dht/rebalance/record_room.h"
 #include "dht/rebalance/shadows.h"
 #include "dht/util/retry.h"
 
@@ -53,9 +54,11 @@ class Flip {
 
   Result<void> carry_out() {
     return run_.coordinator.attempt_on(bricks_, [this] {
+      if (auto checked = check_room_for_records(); !checked || remaining().empty()) return checked;
       return watch()
           .and_then([this] { return compare_all(); })
           .and_then([this] { return catch_up(); })
+          .and_then([this] { return check_room_for_records(); })  // the subdirectories are known now
           .and_then([this] { return await_listings(); })
           .and_then([this] { return hold_and_commit(); });
     });
@@ -83,6 +86,18 @@ class Flip {
     if (code == ECANCELED || code == EHOSTDOWN || code == wire::kGrace) return done;
     const bool is_busy = code == ESTALE || code == wire::kHeld || code == wire::kOtherId || code == wire::kLeaving;
     flipping.result = fail(is_gone(done.error()) ? ENOENT : is_busy ? EBUSY : code);
+    return {};
+  }
+
+  Result<void> check_room_for_records() {
+    auto room = RecordRoom::ask(run_, bricks_);
+    if (!room) return fail(room.error());
+    for (Flipping* each : remaining()) {
+      RecordRoom::Records names;
+      for (const auto& [name, subdirectory] : each->shadows.subdirectories())
+        for (const SubvolumeId brick : {subdirectory.from, subdirectory.to}) names[brick] += RecordRoom::kOfName;
+      each->result = room->take_directory().and_then([&] { return room->take(names); });
+    }
     return {};
   }
 

@@ -4,6 +4,7 @@
 #include "dht/node/refs.h"
 #include "dht/rebalance/brick_walk.h"
 #include "dht/rebalance/directory_copies.h"
+#include "dht/rebalance/record_room.h"
 #include "dht/util/by_id.h"
 #include "dht/util/retry.h"
 
@@ -158,8 +159,11 @@ bool needs_handover(const TaskRun& run, const wire::DirRecord& record) {
 
 Result<std::vector<Result<void>>> hand_over_directories(TaskRun& run, std::span<const NodePtr> dirs) {
   std::vector<Result<Handover>> all;
-  const auto done = run.coordinator.attempt_on(all_bricks(run), [&] {
-    for (const NodePtr& dir : dirs) all.push_back(prepare_handover(run, dir));
+  const auto done = run.coordinator.attempt_on(all_bricks(run), [&]() -> Result<void> {
+    auto room = RecordRoom::ask(run, all_bricks(run));
+    if (!room) return fail(room.error());
+    for (const NodePtr& dir : dirs)
+      all.push_back(room->take_directory().and_then([&] { return prepare_handover(run, dir); }));
     return hold_and_hand_over(run, all);
   });
   if (!done) return fail(done.error());

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "dht/rebalance/file_copies.h"
+#include "dht/rebalance/record_room.h"
 #include "dht/util/retry.h"
 #include <dirent.h>
 
@@ -23,13 +24,14 @@ class Move {
   }
 
   Result<void> carry_out() {
-    std::set<SubvolumeId> bricks{target_};
-    each_name([&](FileCopy&, const MovingFile::Name& name) { bricks.insert(authority_of(name)); });
-    return run_.coordinator.attempt_on(bricks, [this] {
-      return check_room_for_stubs()
+    each_name([&](FileCopy&, const MovingFile::Name& name) { bricks_.insert(authority_of(name)); });
+    return run_.coordinator.attempt_on(bricks_, [this] {
+      return check_room_for_records()
+          .and_then([this] { return check_room_for_stubs(); })
           .and_then([this] { return join_directories(); })
           .and_then([this] { return check_names(); })
           .and_then([this] { return copier_.copy_most(); })
+          .and_then([this] { return check_room_for_records(); })  // the copying may have taken hours
           .and_then([this] { return hold_and_commit(); });
     });
   }
@@ -73,11 +75,31 @@ class Move {
     uint64_t room = has_fewer_inodes ? disk->files_free : disk->blocks_available;
     uint64_t loan = has_fewer_inodes ? 0 : kStubsOnLoanMax;
     for (size_t i = 0; i < files_.size(); ++i) {
-      const uint64_t stubs = stubs_left_by(files_[i]);
+      const uint64_t stubs = copies_[i].result ? stubs_left_by(files_[i]) : 0;
       if (stubs <= room) room -= stubs;
       else if (stubs <= loan && stubs * disk->block_size <= files_[i].bytes) loan -= stubs;
       else copies_[i].result = fail(ENOSPC);
     }
+    return {};
+  }
+
+  RecordRoom::Records records_of(const MovingFile& file) const {
+    RecordRoom::Records records{{run_.own, RecordRoom::kOfFile}, {target_, RecordRoom::kOfFile}};
+    std::set<std::pair<SubvolumeId, Id>> dirs;
+    for (const MovingFile::Name& name : file.names) {
+      for (const SubvolumeId brick : std::set{run_.own, target_, authority_of(name)}) {
+        records[brick] += RecordRoom::kOfName;
+        if (dirs.emplace(brick, name.dir->id()).second) records[brick] += RecordRoom::kOfDirectory;
+      }
+    }
+    return records;
+  }
+
+  Result<void> check_room_for_records() {
+    auto room = RecordRoom::ask(run_, bricks_, run_.ns.topology.all_ordinals().size());
+    if (!room) return fail(room.error());
+    for (size_t i = 0; i < files_.size(); ++i)
+      if (copies_[i].result) copies_[i].result = room->take(records_of(files_[i]));
     return {};
   }
 
@@ -201,6 +223,7 @@ class Move {
   TaskRun& run_;
   const SubvolumeId target_;
   const std::span<const MovingFile> files_;
+  std::set<SubvolumeId> bricks_{run_.own, target_};  // and the authorities of the names
   std::vector<FileCopy> copies_;
   FileCopies copier_;
 };

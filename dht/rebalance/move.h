@@ -27,6 +27,7 @@ struct MovingFile {
 //   ETXTBSY  a process uses it on this host
 //   ENOSPC   the target has no room for it, or this brick has none for the stubs that it leaves
 //   EBADMSG  the copy differs
+// It can also be TaskRun::kNoRoomForRecords.
 Result<std::vector<Result<void>>> move_files(TaskRun& run, SubvolumeId target, std::span<const MovingFile> files);
 
 }  // namespace voldfs::dht

@@ -119,7 +119,7 @@ void TaskRun::note(Progress::Waiting& list, const Id& dir, std::string_view name
 }
 
 std::string TaskRun::explain(const Error& error) const {
-  const BrickEntry* entry = map->brick(coordinator.culprit());
+  const BrickEntry* entry = map->brick(error.code == kNoRoomForRecords ? short_of_room : coordinator.culprit());
   const std::string brick = entry != nullptr ? fmt::format("Brick {}:{}", entry->node, entry->path) : "A brick";
   switch (error.code) {
     case EHOSTDOWN:
@@ -136,6 +136,10 @@ std::string TaskRun::explain(const Error& error) const {
     case wire::kHeld: return brick + " is busy with the same files.";
     case ENOSPC:
     case EDQUOT: return brick + " is full.";
+    case kNoRoomForRecords:
+      return brick +
+             " has too little space or too few inodes left for what snapshots keep of moved files and "
+             "directories. Delete snapshots, or enlarge its file system.";
     default: break;
   }
   if (!error.is_errno()) return fmt::format("{} has answered with status {}.", brick, error.code);

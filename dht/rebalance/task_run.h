@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <cerrno>
 #include <chrono>
 #include <memory>
 #include <string>
@@ -15,6 +16,9 @@ namespace voldfs::dht {
 // One mover's work on one task: what its parts share, its pace, and its reports. One thread.
 class TaskRun {
  public:
+  // The error of work that has to wait, because the brick `short_of_room` could not keep it for its snapshots.
+  static constexpr int kNoRoomForRecords = ENOBUFS;
+
   // REQUIRES: the volume's map has a task.
   TaskRun(Components& volume, Coordinator& coordinator, const std::atomic<bool>& stop);
 
@@ -27,6 +31,7 @@ class TaskRun {
   const Task& task;
   const Layout& layout;  // the target
   Progress progress;
+  SubvolumeId short_of_room = 0;
 
   bool is_leaving(SubvolumeId brick) const;
   // The map has another task or layout by now.

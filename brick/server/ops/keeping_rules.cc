@@ -16,9 +16,22 @@ constexpr int64_t kErasureSliceMs = 250;
 // Enough for the small records of all requests that run at once.
 constexpr uint64_t kRecordRoomBytes = uint64_t{1} << 20, kRecordRoomInodes = 64;
 
-// Data stops at min-free, and the records of users' changes at half of it. So files can still be removed, and the rest
-// is for what has been promised. That leaves half of the reserve, which the deletion of a snapshot may need.
-bool has_room_to_keep(const ServerState& server, bool may_refuse, uint64_t data_bytes) {
+// Data stops at min-free, a mover's records at three quarters of it, and those of users' changes at half. So files can
+// still be removed, and the rest is for what has been promised.
+constexpr uint64_t kMoverFloorQuarters = 3, kUserFloorQuarters = 2;
+
+// How many records fit above the floor, if each takes an inode and a block. Negative: the disk is below it.
+int64_t records_above_floor(const ServerState& server, const struct statvfs& space, uint64_t quarters) {
+  const auto above = [&](uint64_t free, uint64_t total, uint64_t least) {
+    const uint64_t min_free = std::max(total * server.store.min_free_percent() / 100, 2 * least);
+    return static_cast<int64_t>(std::min<uint64_t>(free, INT64_MAX)) - static_cast<int64_t>(min_free * quarters / 4);
+  };
+  const int64_t blocks = above(space.f_bavail, space.f_blocks, kRecordRoomBytes / space.f_frsize);
+  return space.f_files == 0 ? blocks : std::min(blocks, above(space.f_favail, space.f_files, kRecordRoomInodes));
+}
+
+// What has been promised leaves half of the reserve, which the deletion of a snapshot may need.
+bool has_room_to_keep(const ServerState& server, bool may_refuse, bool is_move, uint64_t data_bytes) {
   if (store::is_under_loan()) {
     const store::Reserve::Amount held = server.reserve.held(), target = server.reserve.target();
     return !may_refuse && held.bytes >= target.bytes / 2 && held.inodes >= target.inodes / 2;
@@ -29,9 +42,7 @@ bool has_room_to_keep(const ServerState& server, bool may_refuse, uint64_t data_
   // Gathered writes have been acknowledged, and must still fit.
   const uint64_t bytes = data_bytes + kRecordRoomBytes + uint64_t{wire::kGatheredBytesMax} * server.writes.holders();
   if (data_bytes != 0 && !server.store.has_room_for_data(bytes)) return false;
-  const uint64_t percent = server.store.min_free_percent();
-  return space->f_bavail >= std::max(space->f_blocks * percent / 200, kRecordRoomBytes / space->f_frsize) &&
-         (space->f_files == 0 || space->f_favail >= std::max(space->f_files * percent / 200, kRecordRoomInodes));
+  return records_above_floor(server, *space, is_move ? kMoverFloorQuarters : kUserFloorQuarters) >= 0;
 }
 
 // Nothing: the request erases no bytes.
@@ -67,8 +78,16 @@ bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client)
 }
 
 store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move) {
-  return {is_move,
-          [&server, may_refuse](uint64_t data_bytes) { return has_room_to_keep(server, may_refuse, data_bytes); }};
+  return {is_move, [&server, may_refuse, is_move](uint64_t data_bytes) {
+            return has_room_to_keep(server, may_refuse, is_move, data_bytes);
+          }};
+}
+
+Result<uint64_t> room_for_mover(const ServerState& server) {
+  if (!server.past.layers.is_keeping()) return UINT64_MAX;
+  return server.store.space().map([&](const struct statvfs& space) {
+    return static_cast<uint64_t>(std::max<int64_t>(records_above_floor(server, space, kMoverFloorQuarters), 0));
+  });
 }
 
 int prepare_keeping(ServerState& server, const Session& session, const wire::RequestView& request,
@@ -76,7 +95,7 @@ int prepare_keeping(ServerState& server, const Session& session, const wire::Req
   if (!server.past.layers.is_keeping() || server.access.is_read_only()) return 0;
   // These make no record, but the steps after them should not have to wait for room.
   if (request.op() == wire::Op::kTxnPrepare || request.op() == wire::Op::kTxnMark)
-    return has_room_to_keep(server, /*may_refuse=*/true, 0) ? 0 : ENOSPC;
+    return has_room_to_keep(server, /*may_refuse=*/true, /*is_move=*/false, 0) ? 0 : ENOSPC;
   const auto erased = file_erased_by(request);
   if (!erased) return 0;
   const auto file = store::find_file(server.store, session.id(), erased->object, erased->open, O_RDWR);

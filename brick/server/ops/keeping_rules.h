@@ -13,6 +13,9 @@ bool may_show_in_snapshot(const wire::OpInfo& operation);
 bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client);
 store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move = false);
 
+// How many records the steps of movers may still make here. UINT64_MAX: no snapshot needs any.
+Result<uint64_t> room_for_mover(const ServerState& server);
+
 // Call before the request takes its locks. Keeps what it will cut off or punch. Returns 0, or the status to refuse it
 // with: ENOSPC, or kHeld if more is left after a slice of time.
 int prepare_keeping(ServerState& server, const Session& session, const wire::RequestView& request,

@@ -146,6 +146,10 @@ Result<void> step_leftovers(StepCall& call) {
   return {};
 }
 
+Result<void> step_room_get(StepCall& call) {
+  return room_for_mover(call.server).map([&](uint64_t room) { wire::append_bytes(call.output, wire::bytes_of(room)); });
+}
+
 Result<void> step_confirm(StepCall&) { return {}; }
 
 struct StepRow {  // NOLINT(clang-analyzer-optin.performance.Padding): in the order of the table's columns
@@ -165,6 +169,7 @@ constexpr StepRow kSteps[] = {
     {wire::Step::kReportPut, step_report_put, sizeof(wire::Range), true},
     {wire::Step::kReportGet, step_report_get, 0},
     {wire::Step::kLeftovers, step_leftovers, 0},
+    {wire::Step::kRoomGet, step_room_get, 0},
     {wire::Step::kNameGet, step_name_get, sizeof(Id)},
     {wire::Step::kRecordGet, step_record_get, sizeof(Id)},
     {wire::Step::kWatch, step_watch, sizeof(Id)},
