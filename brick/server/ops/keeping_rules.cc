@@ -13,6 +13,7 @@ namespace voldfs::server {
 namespace {
 
 constexpr int64_t kErasureSliceMs = 250;
+constexpr uint64_t kBatchesOfFileMax = 6;  // that a mount gathers
 // Enough for the small records of all requests that run at once.
 constexpr uint64_t kRecordRoomBytes = uint64_t{1} << 20, kRecordRoomInodes = 64;
 
@@ -81,6 +82,16 @@ store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool m
   return {is_move, [&server, may_refuse, is_move](uint64_t data_bytes) {
             return has_room_to_keep(server, may_refuse, is_move, data_bytes);
           }};
+}
+
+uint64_t pieces_of_gathered(ServerState& server, const Id& file) {
+  // Each extent may touch two pieces, besides those that it fills.
+  constexpr uint64_t kBatchBytes = 2 * store::past::kPieceBytes * wire::kWriteBackExtentsMax + wire::kDataMax;
+  constexpr uint64_t kFileBytes = kBatchesOfFileMax * kBatchBytes;
+  if (!server.past.layers.is_keeping()) return 0;
+  const auto need = store::past::Keeper(server.past, {file}).need(store::past::RecordKey::file(file));
+  if (need && !need->is_old()) return 0;
+  return need && need->kind == store::past::Need::Kind::kButState ? std::min(need->size, kFileBytes) : kFileBytes;
 }
 
 Result<uint64_t> room_for_mover(const ServerState& server) {

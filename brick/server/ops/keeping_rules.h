@@ -13,6 +13,8 @@ bool may_show_in_snapshot(const wire::OpInfo& operation);
 bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client);
 store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move = false);
 
+// The most bytes of pieces that one mount's gathered writes to this file can need.
+uint64_t pieces_of_gathered(ServerState& server, const Id& file);
 // How many records the steps of movers may still make here. UINT64_MAX: no snapshot needs any.
 Result<uint64_t> room_for_mover(const ServerState& server);
 
