@@ -9,6 +9,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/server/ops/footprint.h"
+#include "brick/server/ops/keeping_rules.h"
 #include "brick/server/ops/lease_effects.h"
 #include "brick/server/ops/quota_rules.h"
 #include "brick/store/disk/write_room.h"
@@ -30,9 +31,11 @@ bool may_have_unclaimed_grants(const ServerState& server, const Session& session
   return server.store.in_grace() && server.sessions.awaits_writer(session.client());
 }
 
-bool has_room_for_gathered(const ServerState& server, const Id& file) {
+// Each file that has a grant may need as many pieces as this one.
+bool has_room_for_gathered(ServerState& server, const Id& file) {
   if (!has_quota_for_gathered(server.store, file)) return false;
-  const uint64_t bytes = kWriteRoomBytes + kWriteRoomPerHolderBytes * server.writes.holders();
+  const uint64_t bytes = kWriteRoomBytes + kWriteRoomPerHolderBytes * server.writes.holders() +
+                         pieces_of_gathered(server, file) * (server.writes.size() + 1);
   return store::is_sure_to_take(server.store.root(), bytes, server.store.min_free_percent()) &&
          (server.set == nullptr || server.store.has_room_for_data(bytes));
 }

@@ -59,6 +59,7 @@ class WriteGrants {
 
   bool is_holder(uint64_t session) const;
   size_t holders() const;
+  size_t size() const { return size_.load(); }  // grants
 
  private:
   struct Grant {
