@@ -11,6 +11,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "brick/base/config/snapshot_list.h"
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/former_use.h"
 #include "brick/base/disk/xattr_names.h"
@@ -223,7 +224,10 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
     if (space.f_files && space.f_favail * 10 < space.f_files)
       say("warning", "bricks", name + ": fewer than 10 % of its inodes are free.",
           "Without inodes, new names that hash to it fail with ENOSPC, whatever other bricks have free. Remove files, "
-          "enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance.");
+          "enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance." +
+              std::string(volume.map.options.contains(kSnapshotsOption)
+                              ? " Neither rm nor a rebalance frees what snapshots need, so delete the oldest first."
+                              : ""));
   }
   if (brick.is_witness) return true;
   std::vector<FileSystemAdvice> advice = advise_on_dataset(brick.path);
