@@ -1,0 +1,117 @@
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "tests/lib/eventually.h"
+#include "tests/lib/files.h"
+#include "tests/mount/snapshot_servers.h"
+
+// Snapshots on a disk that runs out of room.
+namespace voldfs::test {
+namespace {
+
+class SnapshotRoomFaultSlow : public testing::TestWithParam<std::tuple<const char*, Replicas>> {
+ protected:
+  static constexpr size_t kMebibyte = 1 << 20;
+
+  SnapshotRoomFaultSlow() : servers_({1, std::get<1>(GetParam()), std::get<0>(GetParam()), 320}) {}
+
+  void take(const std::string& name) {
+    copies_[name] = manifest_of(mount_);
+    servers_.site().take(name);
+  }
+  void expect_all_exact() {
+    EXPECT_EQ(servers_.site().list().broken_through, 0);
+    for (const auto& [name, copy] : copies_) EXPECT_EQ(mismatches(servers_.site().read(name), copy), "") << name;
+  }
+  // As another program would, on each disk of the first brick.
+  void fill_disks(size_t spared_kib) {
+    for (const auto server : servers_.all()) {
+      servers_.run_at(server, fmt::format(R"(cd $d/.voldfs; touch filler spared; fallocate -l {}K spared || :
+          for attempt in 1 2 3; do
+            sync -f .
+            for size in 16M 1M 64K 4K; do while fallocate -o $(stat -c %s filler) -l $size filler; do :; done; done
+          done
+          rm spared; sync -f .)",
+                                          spared_kib));
+    }
+  }
+  void empty_disks() {
+    for (const auto server : servers_.all()) servers_.run_at(server, "rm -f $d/.voldfs/filler; sync -f $d");
+  }
+  void append_until_full(const std::string& name) {
+    const unique_fd log(::open((mount_ / name).c_str(), O_WRONLY | O_APPEND | O_CLOEXEC));
+    const std::string line(kMebibyte / 4, 'n');
+    while (::write(log.get(), line.data(), line.size()) > 0) {
+    }
+    EXPECT_EQ(errno, ENOSPC);
+  }
+  bool takes_a_new_file() {
+    return eventually([&] { return write_file(mount_ / "next", 20 * kMebibyte) == 0; });
+  }
+
+  SnapshotServers servers_;
+  const std::filesystem::path mount_ = servers_.volume().mount("transport=tcp");
+  std::map<std::string, Manifest> copies_;  // by snapshot
+};
+
+TEST_P(SnapshotRoomFaultSlow, RemovedFile_IsClosedOnAFullDisk_BreaksNothingAndGoesLater) {
+  ASSERT_EQ(write_file(mount_ / "log", 100), 0);
+  take("with");
+  unique_fd log(::open((mount_ / "log").c_str(), O_RDONLY | O_CLOEXEC));
+  std::filesystem::remove(mount_ / "log");
+  take("without");
+  fill_disks(0);
+  log.reset();
+  std::ignore = write_file(mount_ / "other", 1);  // whatever comes of it, the brick has heard of the close
+  empty_disks();
+  EXPECT_TRUE(eventually([&] { return std::filesystem::is_empty(servers_.volume().brick_path(0) / ".voldfs/open"); }));
+  expect_all_exact();
+}
+
+TEST_P(SnapshotRoomFaultSlow, Log_HasFilledTheVolume_TruncationAndRemovalFreeIt) {
+  for (const char* name : {"truncated", "removed"}) ASSERT_EQ(write_file(mount_ / name, 8 * kMebibyte), 0);
+  take("old");
+  fill_disks(64 << 10);
+  append_until_full("truncated");
+  EXPECT_EQ(fails(::truncate((mount_ / "truncated").c_str(), 0)), 0);
+  EXPECT_TRUE(takes_a_new_file());
+  append_until_full("removed");
+  EXPECT_EQ(fails(::unlink((mount_ / "removed").c_str())), 0);
+  EXPECT_TRUE(eventually([&] { return write_file(mount_ / "last", 8 * kMebibyte) == 0; }));
+  expect_all_exact();
+}
+
+TEST_P(SnapshotRoomFaultSlow, Rebalance_HasNoRoomForRecords_WaitsAndSaysWhy) {
+  for (int dir = 0; dir < 150; ++dir) {
+    std::filesystem::create_directory(mount_ / std::to_string(dir));
+    for (const char* name : {"a", "b"}) ASSERT_EQ(write_file(mount_ / std::to_string(dir) / name, 1), 0);
+  }
+  take("old");
+  fill_disks(2'600);
+  servers_.grow();
+  const auto report = [&] { return servers_.volume().brick_status(0).value("mover", nlohmann::json()).dump(); };
+  EXPECT_TRUE(eventually([&] { return report().find("Delete snapshots") != std::string::npos; })) << report();
+  expect_all_exact();
+  empty_disks();
+  servers_.await_rebalance();
+  expect_all_exact();
+  // On xfs a directory gets a new mtime when its copy is moved into the tree.
+  const Manifest live = without_stamps(manifest_of(FreshMount(servers_.volume()).path()));
+  EXPECT_EQ(mismatches(live, without_stamps(copies_.at("old"))), "");
+}
+
+INSTANTIATE_TEST_SUITE_P(All, SnapshotRoomFaultSlow,
+                         testing::Combine(testing::Values("ext4", "xfs", "btrfs"),
+                                          testing::Values(Replicas::kNone, Replicas::kArbiter)),
+                         [](const auto& each) {
+                           return fmt::format("{}_{}", std::get<0>(each.param),
+                                              std::get<1>(each.param) == Replicas::kNone ? "plain" : "arbiter");
+                         });
+
+}  // namespace
+}  // namespace voldfs::test
