@@ -19,6 +19,11 @@ struct Need {
   uint64_t size = 0;  // kButState: as kept
 
   bool is_old() const { return kind >= Kind::kAll; }
+  // Whether the removal of this file frees more room than its records take.
+  bool is_outgrown_by(const struct stat& file) const {
+    return kind == Kind::kButState && file.st_nlink == 1 &&
+           static_cast<uint64_t>(file.st_blocks) * S_BLKSIZE >= size + kPieceBytes;
+  }
 };
 
 // A name that a system call is about to change.

@@ -144,7 +144,15 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
   const bool is_own = entry->parent.is_none() && entry->inode().is_none();
   if (is_own || ((flags & AT_REMOVEDIR) && !entry->is_directory())) return call();
   Keeper keeper(*past_, {entry->parent, entry->inode()});
-  const auto done = or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
+  const auto unlink = [&] {
+    return or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
+  };
+  auto done = unlink();
+  if (struct stat file{}; done == fail(ENOSPC) && ::fstatat(dir, path, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
+                          keeper.need(entry->key()).value_or(past::Need()).is_outgrown_by(file)) {
+    const KeepingScope below_floor({.is_move = KeepingScope::is_move()});
+    done = unlink();
+  }
   keeper.forget_if_absent(*entry);
   return returned_for(done);
 }

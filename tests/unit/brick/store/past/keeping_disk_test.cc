@@ -454,6 +454,16 @@ TEST_F(KeptBrick, GrownFile_IsRemoved_KeepsWhatTheSnapshotsShow) {
   EXPECT_EQ(files_at(1), expected_[1]);
 }
 
+TEST_F(KeptBrick, GrownFile_IsRemovedBelowTheFloor_BecauseThatFreesRoom) {
+  create("log", Id::random());
+  ASSERT_TRUE(write("log", 0, 6));
+  take();
+  ASSERT_TRUE(write("log", 6, 2 * kPieceBytes));
+  const KeepingScope request({.has_room = [](uint64_t) { return false; }});
+  EXPECT_EQ(disk().unlinkat(store_->root(), "log", 0), 0);
+  EXPECT_EQ(files_at(1), expected_[1]);
+}
+
 TEST_F(KeptBrick, OverwrittenFile_IsRemoved_KeepsOnlyTheOldData) {
   create("image", Id::random());
   ASSERT_TRUE(write("image", 0, 4 * kPieceBytes));
