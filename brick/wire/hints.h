@@ -14,6 +14,10 @@ inline constexpr uint16_t kRequestFlagDataSync = 128;  // the same with kFsyncDa
 inline constexpr uint16_t kRequestFlagSpeculative = 256;
 inline constexpr uint16_t kRequestHints = kRequestFlagSync | kRequestFlagDataSync | kRequestFlagSpeculative;
 
+// In the flags of kGetattr's body, which earlier bricks ignore. The file's stub is about to be removed, and then the
+// file. The brick answers ENOSPC if it has no room to keep the file for a snapshot.
+inline constexpr uint32_t kGetattrBeforeUnlink = 1;
+
 struct SyncReply {
   uint32_t status;  // of the kFsync
   uint32_t reserved;

@@ -332,7 +332,7 @@ static_assert(sizeof(DirUpdateBody) == 56);
 struct ObjectBody {
   ObjectRef object;
   uint32_t open;  // if not 0: through this open
-  uint32_t reserved;
+  uint32_t flags;  // of kGetattr (hints.h)
 };
 static_assert(sizeof(ObjectBody) == 72);
 inline constexpr uint32_t kSetMode = 1, kSetUid = 2, kSetGid = 4, kSetSize = 8, kSetAtime = 16, kSetMtime = 32,

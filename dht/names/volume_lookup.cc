@@ -210,7 +210,8 @@ Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_vi
 }
 
 Result<wire::EntryBody> object_behind(const Namespace& ns, const NodePtr& dir, std::string_view name,
-                                      const Resolved& name_is, const Caller& caller, Grant* grant) {
+                                      const Resolved& name_is, const Caller& caller, Grant* grant,
+                                      uint32_t getattr_flags) {
   const auto answered = [grant](const wire::Reply& reply) {
     if (grant) *grant = grant_of(reply);
     return reply.body<wire::EntryBody>();
@@ -223,7 +224,7 @@ Result<wire::EntryBody> object_behind(const Namespace& ns, const NodePtr& dir, s
     return fail(is_gone(reply.error()) ? ESTALE : reply.error().code);
   }
   if (name_is.object.handle.size != 0) {
-    const wire::ObjectBody body{name_is.object, 0, 0};
+    const wire::ObjectBody body{name_is.object, 0, getattr_flags};
     auto reply = ns.rpc.call(name_is.brick, wire::Request(wire::Op::kGetattr, body), caller);
     if (reply) return answered(*reply);
     if (reply.error().code != wire::kStaleHandle && reply.error().code != wire::kDirAbsent) return fail(reply.error());

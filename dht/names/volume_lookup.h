@@ -33,7 +33,8 @@ Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_vi
 
 // Asks the brick to which a stub leads for the object, with attributes. ESTALE: it is not there.
 Result<wire::EntryBody> object_behind(const Namespace& ns, const NodePtr& dir, std::string_view name,
-                                      const Resolved& name_is, const Caller& caller, Grant* grant = nullptr);
+                                      const Resolved& name_is, const Caller& caller, Grant* grant = nullptr,
+                                      uint32_t getattr_flags = 0);
 
 // A whole lookup result of what resolve() found.
 Result<Entry> entry_of(const Namespace& ns, const NodePtr& dir, std::string_view name, const Resolved& found,

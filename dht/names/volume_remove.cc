@@ -1,5 +1,6 @@
 #include "dht/names/adoption.h"
 #include "brick/wire/barriers.h"
+#include "brick/wire/hints.h"
 #include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/object_path.h"
@@ -40,7 +41,7 @@ Result<void> unlink_stubbed(const Namespace& ns, const NodePtr& dir, std::string
     if (auto done = settle(ns, found.authority, found.pending, caller); !done && done.error().code != wire::kTxnUnknown)
       return done;
   }
-  auto there = object_behind(ns, dir, name, found, caller);
+  auto there = object_behind(ns, dir, name, found, caller, nullptr, wire::kGetattrBeforeUnlink);
   if (!there && there.error().code != ESTALE) return fail(there.error());
   if (there && (there->attr.flags & wire::kAttrProtected)) return fail(EPERM);
   const uint32_t flags = wire::kUnlinkStub | (there && there->attr.nlink > 1 ? wire::kUnlinkLinked : 0);

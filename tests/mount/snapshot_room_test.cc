@@ -105,6 +105,29 @@ TEST_P(SnapshotRoomFaultSlow, Rebalance_HasNoRoomForRecords_WaitsAndSaysWhy) {
   EXPECT_EQ(mismatches(live, without_stamps(copies_.at("old"))), "");
 }
 
+TEST(SnapshotRoomOfTwoBricksFaultSlow, FilesBehindStubs_AreRemovedFromAFullBrick_LeaveNoOrphan) {
+  constexpr int kFiles = 1'500;
+  SnapshotServers servers({2, Replicas::kNone, "ext4", 32});
+  const std::filesystem::path mount = servers.volume().mount("transport=tcp");
+  const auto dir_of = [](int file) { return std::filesystem::path(std::to_string(file / 5)); };
+  const auto name_of = [&](int file) { return dir_of(file) / std::to_string(file); };
+  for (int file = 0; file < kFiles; ++file) {
+    std::filesystem::create_directory(mount / dir_of(file));
+    ASSERT_EQ(write_file(mount / dir_of(file) / "new", 0), 0);
+    std::filesystem::rename(mount / dir_of(file) / "new", mount / name_of(file));
+  }
+  servers.site().take("old");
+  servers.run_at({0, 0}, "cat /dev/zero > $d/.voldfs/filler || :; sync -f $d; cat /dev/zero >> $d/.voldfs/filler || :");
+  int refused_behind_stub = 0;
+  for (int file = 0; file < kFiles; ++file) {
+    const int error = fails(::unlink((mount / name_of(file)).c_str()));
+    ASSERT_EQ(std::filesystem::exists(mount / name_of(file)), error != 0) << name_of(file) << ": " << error;
+    refused_behind_stub += error == ENOSPC && std::filesystem::exists(servers.volume().brick_path(1) / name_of(file));
+  }
+  EXPECT_GT(refused_behind_stub, 0);
+  EXPECT_EQ(servers.site().list().broken_through, 0);
+}
+
 INSTANTIATE_TEST_SUITE_P(All, SnapshotRoomFaultSlow,
                          testing::Combine(testing::Values("ext4", "xfs", "btrfs"),
                                           testing::Values(Replicas::kNone, Replicas::kArbiter)),

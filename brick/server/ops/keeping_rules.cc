@@ -7,6 +7,7 @@
 #include "brick/server/ops/read_only.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/past/keeping_disk.h"
+#include "brick/wire/hints.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::server {
@@ -44,6 +45,23 @@ bool has_room_to_keep(const ServerState& server, bool may_refuse, bool is_move, 
   const uint64_t bytes = data_bytes + kRecordRoomBytes + uint64_t{wire::kGatheredBytesMax} * server.writes.holders();
   if (data_bytes != 0 && !server.store.has_room_for_data(bytes)) return false;
   return records_above_floor(server, *space, is_move ? kMoverFloorQuarters : kUserFloorQuarters) >= 0;
+}
+
+// A mount removes a file's stub first. If the removal of the file itself failed after that, it would leave an orphan.
+// So this refuses somewhat earlier than has_room_to_keep() would then.
+bool has_room_to_unlink(ServerState& server, const Session& session, const wire::ObjectRef& object) {
+  const store::Reserve& reserve = server.reserve;
+  const store::Reserve::Amount held = reserve.held(), target = reserve.target();
+  const bool has_room =
+      reserve.is_supported()
+          ? (held.bytes >= target.bytes * 5 / 8 && held.inodes >= target.inodes * 5 / 8) || !reserve.is_needed()
+          : has_room_to_keep(server, /*may_refuse=*/true, /*is_move=*/false, 0);
+  if (has_room) return true;
+  const auto file = store::find_object(server.store, session.id(), object, 0, O_RDONLY);
+  struct stat inode {};
+  if (!file || ::fstat(file->fd(), &inode) != 0) return true;  // the handler meets the error itself
+  const auto need = store::past::Keeper(server.past, {object.id}).need(store::past::RecordKey::file(object.id));
+  return need && (!need->is_old() || need->is_outgrown_by(inode));
 }
 
 // Nothing: the request erases no bytes.
@@ -107,6 +125,12 @@ int prepare_keeping(ServerState& server, const Session& session, const wire::Req
   // These make no record, but the steps after them should not have to wait for room.
   if (request.op() == wire::Op::kTxnPrepare || request.op() == wire::Op::kTxnMark)
     return has_room_to_keep(server, /*may_refuse=*/true, /*is_move=*/false, 0) ? 0 : ENOSPC;
+  if (request.op() == wire::Op::kGetattr) {
+    const auto body = request.as<wire::ObjectBody>();
+    return body && (body->flags & wire::kGetattrBeforeUnlink) && !has_room_to_unlink(server, session, body->object)
+               ? ENOSPC
+               : 0;
+  }
   const auto erased = file_erased_by(request);
   if (!erased) return 0;
   const auto file = store::find_file(server.store, session.id(), erased->object, erased->open, O_RDWR);
