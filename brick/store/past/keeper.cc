@@ -22,8 +22,8 @@ Result<Entry> Entry::at(int dir, const char* path) {
 
 bool Entry::is_nameless(int dot) const {
   const auto is_same = [&](const char* own, const char* folder) {
-    struct stat one {
-    }, other{};
+    struct stat one {};
+    struct stat other {};
     return ::fstatat(dir, own, &one, 0) == 0 && ::fstatat(dot, folder, &other, 0) == 0 && one.st_ino == other.st_ino;
   };
   return parent.is_none() && !is_directory() && (is_same(".", "open") || is_same("..", "mover"));
@@ -51,7 +51,7 @@ Result<Need> Keeper::need(const RecordKey& key) const {
   return Need{};
 }
 
-// The file's last handle was kept when it lost its name.
+// The file's last handle was kept when it lost its name. Nothing but a merge may remove that while it has no name.
 Result<Need> Keeper::need_of_nameless(const Id& id) {
   const RecordKey key = RecordKey::file(id);
   Need found;

@@ -148,8 +148,9 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
     return or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
   };
   auto done = unlink();
-  if (struct stat file{}; done == fail(ENOSPC) && ::fstatat(dir, path, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
-                          keeper.need(entry->key()).value_or(past::Need()).is_outgrown_by(file)) {
+  struct stat file {};
+  if (done == fail(ENOSPC) && ::fstatat(dir, path, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
+      keeper.need(entry->key()).value_or(past::Need()).is_outgrown_by(file)) {
     const KeepingScope below_floor({.is_move = KeepingScope::is_move()});
     done = unlink();
   }

@@ -103,8 +103,8 @@ class IdMerge {
   // The older snapshot may show less of the file than the deleted one did.
   Result<void> merge_removed_file() {
     const std::string path = own_.gone();
-    struct stat before {
-    }, after{};
+    struct stat before {};
+    struct stat after {};
     if (::fstatat(past_.dot, path.c_str(), &before, AT_SYMLINK_NOFOLLOW) != 0) return unless_absent(fail_errno());
     if (into_ != nullptr) trim_removed_file(past_.dot, path, older_);
     if (::fstatat(past_.dot, path.c_str(), &after, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
