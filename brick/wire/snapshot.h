@@ -57,6 +57,15 @@ struct SnapshotEntry {
 };
 static_assert(sizeof(SnapshotEntry) == 408);
 
+// In the xattr list of kStat, if the directory had a quota when its state was recorded. The map forgets the quota of a
+// removed directory, and a restore sets it again from this.
+inline constexpr char kXattrQuotaLimits[] = "trusted.voldfs.limits";
+struct QuotaLimits {
+  uint64_t bytes = 0, objects = 0;                            // 0: no limit
+  uint32_t bytes_soft_percent = 0, objects_soft_percent = 0;  // 0: the volume's default
+};
+static_assert(sizeof(QuotaLimits) == 24);
+
 struct SnapshotPage {
   uint64_t has_more = 0;
 };
@@ -79,15 +88,43 @@ enum class SnapshotStep : uint32_t {
   kDelete = 9,  // snapshot
 
   // snapshot, file -> EntryBody, as for kTmpfile: a regular file that a user has removed since is open again, without
-  // a name, and as it was at its removal. ENOENT: this brick keeps no such file.
+  // a name, and as it was at its removal. ENOENT: this brick keeps no such file, or it is leaving the volume.
   kRevive = 10,
   kWriters = 11,  // -> data: the Id of each file that is open for writing here
+
+  // A brick of release 0.4.0 answers these three with EINVAL.
+  // Exempts the session from quota limits, and ends the sessions of earlier restores that have no connection left.
+  kBeginRestore = 12,
+  kFindRemoved = 13,  // snapshot; data: up to kRemovedFilesMax ids -> data: a RemovedFile for each
+  // snapshot: the newest at the time of kFindRemoved; file; data: TrimRequest and a name. Removes the records that
+  // have become redundant, because the file has been revived and linked.
+  kTrim = 14,
 
   // snapshot; data: a u32 for each epoch whose layout gives the brick names -> SnapshotPart. For a brick that movers
   // have emptied.
   kHasPart = 16,
   kLastUses = 17,  // -> data: a SnapshotUse for each snapshot that a client may have used here
 };
+
+inline constexpr uint32_t kRemovedFilesMax = 128;
+
+// What kRevive would open.
+struct RemovedFile {
+  uint64_t size = 0, blocks = 0;  // as in Attr
+  uint32_t layer = 0;             // that holds the inode. 0: kRevive would fail. UINT32_MAX: the file is still open.
+  uint8_t is_changed = 0, is_renamed = 0;  // some layer from the snapshot on has a record of its state, or its handle
+  uint8_t has_state = 0, has_handle = 0;   // the same for `layer` alone
+};
+static_assert(sizeof(RemovedFile) == 24);
+
+struct TrimRequest {
+  // With the name, where the file lay at its removal. Its handle then moves into the record of that name, which saves
+  // an inode and can take a block. None: the handle stays.
+  Id dir{};
+  uint32_t layer = 0;  // as in RemovedFile
+  uint32_t reserved = 0;
+};
+static_assert(sizeof(TrimRequest) == 24);
 
 // A brick ends a hold, and a prepared attempt, by itself after so long.
 inline constexpr int64_t kSnapshotHoldMs = 1'500, kSnapshotAttemptMs = 30'000;
