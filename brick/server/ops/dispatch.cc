@@ -24,6 +24,7 @@
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/quota_ledger.h"
+#include "brick/store/tables/quota_exemption.h"
 #include "brick/wire/barriers.h"
 #include "brick/wire/frame.h"
 #include "brick/server/ops/admission.h"
@@ -90,6 +91,7 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
   std::optional<SnapshotGate::Pass> between_snapshots;
   if (may_show_in_snapshot(operation)) between_snapshots.emplace(server.snapshot_gate);
   const store::past::KeepingScope keeping(keeping_rules(server, may_refuse_for_snapshot(request, call.client)));
+  const store::QuotaExemption exemption(session && session->is_restoring());
   const store::RequestEpochs::Pass pass(server.store.quotas().requests());
   Result<void> result = run_redoable(call, [&] { return run_with_reserve(server.reserve, operation, call); });
   while (!result && result.error().code == wire::kUnsynced && !session->handles_barriers()) {

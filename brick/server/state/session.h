@@ -56,6 +56,8 @@ class Session {
   void set_loses_frames(bool loses) { loses_frames_.store(loses); }
   bool reaches_all() const { return reaches_all_.load(); }  // wire::kRequestFlagReachesAll of its last heartbeat
   void set_reaches_all(bool reaches) { reaches_all_.store(reaches); }
+  bool is_restoring() const { return is_restoring_.load(); }  // wire::SnapshotStep::kBeginRestore
+  void set_restoring() { is_restoring_.store(true); }
   uint32_t grants_ms() const { return recalls_names() ? std::min(lease_ms_, wire::kGrantsMsMax) : lease_ms_; }
   // As touch(), and prolongs the grants too. For heartbeats and new control connections.
   void renew() {
@@ -146,7 +148,7 @@ class Session {
   std::atomic<int64_t> grants_end_{boottime_ms()};
   std::atomic<bool> recalls_names_{false};
   std::atomic<bool> follows_moves_{false}, handles_barriers_{false}, tracks_writes_{false};
-  std::atomic<bool> knows_echo_{false}, loses_frames_{false}, reaches_all_{false};
+  std::atomic<bool> knows_echo_{false}, loses_frames_{false}, reaches_all_{false}, is_restoring_{false};
   std::atomic<bool> ended_{false};
   std::atomic<bool> to_reclaim_;
   std::array<Slot, wire::kSlotsMax> slots_;

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/text/user_text.h"
+#include "brick/store/tables/quota_exemption.h"
 
 namespace voldfs::store {
 namespace {
@@ -153,7 +154,7 @@ Result<void> QuotaLedger::reserve(const QuotaCharge& more, Reservation& into, st
     lock.lock();
     fit = worst_fit();
   }
-  if (fit == Fit::kNo) return fail(EDQUOT);
+  if (fit == Fit::kNo && !QuotaExemption::applies()) return fail(EDQUOT);
   each_entered([&](Account& account) {
     account.reserved += more.usage;
     account.spent += more.usage;
