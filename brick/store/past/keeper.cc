@@ -8,6 +8,7 @@
 #include "brick/store/disk/xattr.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/trim.h"
+#include "brick/store/past/quota_limits.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store::past {
@@ -100,6 +101,7 @@ Result<Need> Keeper::keep_state(const RecordKey& key, int at, const char* path) 
   if (!state) return fail(state.error());
   if (state->attr.nlink == 0) return Need{};  // it was new, and has been forgotten
   state->find_place(fd);
+  if (key.is_directory) append_quota_limits(state->xattrs, *past_.directory->map_document().quotas, key.id);
   if (auto kept = put(*found, found->paths.state(), state->encode()); !kept) return fail(kept.error());
   found->kind = Need::Kind::kButState, found->size = state->attr.size;
   return found;
