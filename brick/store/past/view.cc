@@ -106,6 +106,11 @@ Result<unique_fd> View::find_file(const History& history, const Subject& file, c
   // A removed file waits there while the disk has no room for its record.
   for (const bool is_moved : {false, true})
     if (fd && !*fd) fd = open_if_id(past_.dot, Keeper::transit_path(id, is_moved), is_kept_id);
+  if (fd && !*fd && !file.dir.is_none()) {  // A restore may have moved the handle into the record of the name.
+    const auto named = occupant(file.dir, dir, file.name);
+    if (!named) return fail(named.error());
+    if (named->object == id) fd = by_handle(named->handle);
+  }
   return fd;
 }
 
