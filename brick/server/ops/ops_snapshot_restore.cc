@@ -2,9 +2,11 @@
 
 #include "brick/server/ops/keeping_rules.h"
 #include "brick/server/ops/ops_snapshot.h"
+#include "brick/store/past/record_trim.h"
 #include "brick/store/past/revival.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/wire/snapshot.h"
+#include "brick/wire/steps.h"
 
 namespace voldfs::server {
 namespace {
@@ -26,12 +28,50 @@ Result<void> tell_writers(Call& call) {
   return {};
 }
 
+// A restore that was killed has a file open for writing until its session ends, which would block the next one.
+Result<void> begin_restore(Call& call) {
+  for (const auto& session : call.server->sessions.all()) {
+    if (session->id() == call.session_id) session->set_restoring();
+    else if (session->is_restoring() && session->connections.load() == 0) call.server->sessions.end(session);
+  }
+  return {};
+}
+
+Result<void> tell_removed_files(Call& call, uint32_t snapshot) {
+  const auto ids = wire::parse_array<Id>(call.request.data);
+  if (!ids || ids->size() > wire::kRemovedFilesMax) return fail(EPROTO);
+  std::vector<wire::RemovedFile> files;
+  for (const Id& id : *ids) {
+    const auto file = find_removed(call.server->past, call.store, snapshot, id);
+    if (!file) return fail(file.error());
+    files.push_back(*file);
+  }
+  wire::append_bytes(call.reply.data, std::as_bytes(std::span(files)));
+  return {};
+}
+
+Result<void> trim_revived_file(Call& call, const wire::SnapshotControlBody& body) {
+  std::span<const std::byte> data = call.request.data;
+  const auto request = wire::take_value<wire::TrimRequest>(data);
+  if (!request || request->reserved != 0) return fail(EPROTO);
+  const std::string name(reinterpret_cast<const char*>(data.data()), data.size());
+  if (auto valid = wire::check_name(name); !valid) return valid;
+  // Another client's write may already rely on the record of the state.
+  const std::vector<uint64_t> users = call.store.open_files().sessions_of(body.file);
+  if (std::ranges::any_of(users, [&](uint64_t user) { return user != call.session_id; })) return {};
+  const SnapshotGate::Pass pass(call.server->snapshot_gate);
+  return store::past::trim_records(call.server->past, {body.file, request->layer, body.snapshot, request->dir, name});
+}
+
 }  // namespace
 
 Result<void> run_restore_step(Call& call, const wire::SnapshotControlBody& body) {
   switch (body.step) {
     case wire::SnapshotStep::kRevive: return revive_file(call, body);
     case wire::SnapshotStep::kWriters: return tell_writers(call);
+    case wire::SnapshotStep::kBeginRestore: return begin_restore(call);
+    case wire::SnapshotStep::kFindRemoved: return tell_removed_files(call, body.snapshot);
+    case wire::SnapshotStep::kTrim: return trim_revived_file(call, body);
     default: return fail(EINVAL);
   }
 }

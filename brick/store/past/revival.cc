@@ -3,6 +3,7 @@
 #include <fcntl.h>
 
 #include "brick/base/disk/exists_at.h"
+#include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/xattr.h"
@@ -58,10 +59,41 @@ Result<void> exhume(Past& past, uint32_t snapshot, const Id& id) {
   return identified ? identified : keeper.bury(id, false).and_then([&] { return identified; });
 }
 
+Result<wire::RemovedFile> describe_grave(const Past& past, uint32_t snapshot, const Id& id) {
+  const auto grave = find_grave(past, snapshot, id);
+  if (!grave) return grave.error().code == ENOENT ? Result<wire::RemovedFile>() : fail(grave.error());
+  wire::RemovedFile file{static_cast<uint64_t>(grave->status.st_size), static_cast<uint64_t>(grave->status.st_blocks),
+                         grave->layer->number};
+  const auto set = past.layers.now();
+  for (const auto& layer : set->between(snapshot, file.layer + 1)) {
+    const RecordPaths paths(layer->number, RecordKey::file(id));
+    const auto has_state = exists_at(past.dot, paths.state().c_str());
+    const auto has_handle = has_state ? exists_at(past.dot, paths.handle().c_str()) : has_state;
+    if (!has_handle) return fail(has_handle.error());
+    file.has_state = *has_state ? 1 : 0, file.has_handle = *has_handle ? 1 : 0;
+    file.is_changed |= file.has_state, file.is_renamed |= file.has_handle;
+  }
+  return file;
+}
+
 }  // namespace
+
+Result<wire::RemovedFile> find_removed(Past& past, Store& store, uint32_t snapshot, const Id& file) {
+  const RootScope root;
+  if (store.directory().is_leaving()) return wire::RemovedFile{};
+  const auto lock = store.name_locks().object(file);
+  const auto fd = store.open_files().open_nameless(file, O_RDONLY);
+  if (!fd && fd.error().is_errno()) return fail(fd.error());
+  if (!fd) return past.ids.read(file, [&] { return describe_grave(past, snapshot, file); });
+  return get_attr(fd->get()).map([](const wire::Attr& attr) {
+    return wire::RemovedFile{attr.size, attr.blocks, UINT32_MAX, /*is_changed=*/1, /*is_renamed=*/1};
+  });
+}
 
 Result<wire::EntryBody> revive(Past& past, Store& store, uint64_t session, uint32_t snapshot, const Id& file) {
   const RootScope root;
+  // Its mover may have finished, and then the file would leave with the brick. On ENOENT every restore copies it.
+  if (store.directory().is_leaving()) return fail(ENOENT);
   OpenFiles& opens = store.open_files();
   if (auto room = opens.check_room(session).and_then([] { return KeepingScope::check_room(); }); !room)
     return fail(room.error());

@@ -1,0 +1,77 @@
+#include "brick/store/past/record_trim.h"
+
+#include <fcntl.h>
+
+#include <tuple>
+
+#include "brick/base/disk/exists_at.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/past/keeper.h"
+
+namespace voldfs::store::past {
+namespace {
+
+Result<void> remove_record(Past& past, Layer& layer, const std::string& path) {
+  struct stat record {};
+  if (::fstatat(past.dot, path.c_str(), &record, AT_SYMLINK_NOFOLLOW) != 0) return unless_absent(fail_errno());
+  return result_of(disk().unlinkat(past.dot, path.c_str(), 0)).map([&] { layer.add(-Usage::of(record)); });
+}
+
+// Whether the layer's records say nothing that the live inode does not. Snapshots do not keep the atime or the ctime.
+Result<bool> is_state_redundant(const Past& past, const RecordPaths& paths, const State& live) {
+  for (const std::string& path : {paths.piece(0), paths.pieces(), paths.cut()})
+    if (const auto exists = exists_at(past.dot, path.c_str()); exists != false)
+      return exists.map([](bool) { return false; });
+  const auto value = read_value(past.dot, paths.state());
+  const auto recorded = value ? State::decode(value->value_or(Bytes())) : fail(value.error());
+  if (!recorded) return fail(recorded.error());
+  const auto shown = [](const wire::Attr& attr) {
+    return std::tuple(attr.size, attr.mtime, attr.mtime_ns, attr.mode, attr.nlink, attr.uid, attr.gid);
+  };
+  return shown(recorded->attr) == shown(live.attr) && recorded->xattrs == live.xattrs;
+}
+
+// The record of the name becomes that of a stub which leads to this brick. Every release reads a handle from there.
+Result<void> move_handle_to_name(Past& past, Layer& layer, const RevivedFile& file, const wire::Handle& handle) {
+  const std::string path = RecordPaths(layer.number, RecordKey::directory(file.dir)).names() + '/' + file.name;
+  const auto value = read_value(past.dot, path);
+  auto occupant = value ? decode_occupant(value->value_or(Bytes())) : fail(value.error());
+  if (!occupant) return fail(occupant.error());
+  const Id& here = past.directory->identity().brick;
+  if (occupant->object != file.id || (!occupant->brick.is_none() && occupant->brick != here)) return {};
+  occupant->brick = here, occupant->state = wire::LinkState::kCommitted, occupant->handle = handle;
+  return past.records.replace(path, encode_occupant(*occupant)).and_then([&] {
+    return remove_record(past, layer, RecordPaths(layer.number, RecordKey::file(file.id)).handle());
+  });
+}
+
+}  // namespace
+
+Result<void> trim_records(Past& past, const RevivedFile& file) {
+  const DiskScope below(&past.disk);
+  const RootScope root;
+  const Keeper keeper(past, {file.id, file.dir});
+  const auto newest = keeper.need(RecordKey::file(file.id));
+  if (!newest) return fail(newest.error());
+  const LayerSpan grave = keeper.set().between(file.removed_in, file.removed_in + 1);
+  if (grave.empty() || keeper.set().list.is_deleted(file.removed_in) || newest->kind != Need::Kind::kButState ||
+      newest->layer->number > file.absent_at)
+    return {};
+  const auto value = read_value(past.dot, RecordPaths(file.removed_in, RecordKey::file(file.id)).handle());
+  if (!value) return fail(value.error());
+  const std::optional<Bytes>& encoded = *value;
+  if (!encoded) return {};  // the request is repeated
+  const auto handle = decode_handle(*encoded);
+  const auto fd = handle ? past.handles.open({file.id, *handle}, O_RDONLY | O_NOATIME) : fail(handle.error());
+  const auto live = fd ? State::of_inode(fd->get()) : fail(fd.error());
+  const auto is_redundant = live ? is_state_redundant(past, newest->paths, *live) : fail(live.error());
+  if (!is_redundant) return fail(is_redundant.error());
+
+  auto done = *is_redundant ? remove_record(past, *newest->layer, newest->paths.state()) : Result<void>();
+  if (done && newest->layer->number > file.removed_in)
+    done = remove_record(past, *newest->layer, newest->paths.handle());
+  if (done && !file.dir.is_none()) done = move_handle_to_name(past, *grave.front(), file, *handle);
+  return done;
+}
+
+}  // namespace voldfs::store::past
