@@ -57,9 +57,14 @@ std::vector<Verb> own_snapshot_verbs() {
        .details = "A line begins with + (added), - (removed), M (modified) or R (renamed).\n"},
       {.name = "restore",
        .summary = "Roll back a path or the whole volume",
-       .forms = {"SNAPSHOT [PATH]"},
+       .forms = {"SNAPSHOT [PATH] [--no-undo]"},
        .example = "monday /home/ada",
        .run = restore_from_snapshot,
+       .add_flags =
+           [](CLI::App& verb) {
+             verb.add_flag_callback(
+                 "--no-undo", [] {}, "Keep no snapshot of the present state, which needs less space");
+           },
        .note = kNamingSnapshots,
        .details = "PATH begins at the root of the volume. Stop the programs that write there.\n"
                   "Newer files are removed. A snapshot is taken first, for undoing the restore.\n"

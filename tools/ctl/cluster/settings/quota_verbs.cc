@@ -47,36 +47,6 @@ Explained<mgmt::Request> quota_fields(const VerbLine& line) {
   return fields;
 }
 
-// Waits until the bricks enforce the change, and a moment for their count.
-Explained<void> await_quota_change(const Place& place, const std::string& name, Report& report) {
-  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
-  const auto read = read_volume_with_secrets(place, name);
-  if (!read) return explain(read.error());
-  if (!(*read)->map.started) return {};
-  mgmt::Volume volume = **read;
-  volume.map.version = report.json.at("result").at("map_version");
-  mgmt::QuotaBricks bricks(volume, kAskQuotasMs);
-  mgmt::QuotaSurvey survey;
-  for (const int64_t begun_ms = boottime_ms();; std::this_thread::sleep_for(kQuotaPoll)) {
-    survey = mgmt::QuotaSurvey::of(bricks);
-    survey.is_counting &= volume.map.quotas.enabled;
-    const int64_t wait_ms = !survey.with_older_map.empty() ? kQuotaMapWaitMs
-                            : survey.is_counting           ? kQuotaCountWaitMs
-                                                           : 0;
-    if (boottime_ms() >= begun_ms + wait_ms) break;
-  }
-  Json pending = Json::array();
-  for (const std::string& brick : survey.silent)
-    pending.push_back({{"brick", brick}, {"trouble", "it does not answer"}});
-  for (const std::string& brick : survey.with_older_map)
-    pending.push_back({{"brick", brick}, {"trouble", "it gets the change from its own voldmgmt"}});
-  add_pending(report, pending, "these bricks do not enforce the change yet:");
-  report.json["counting"] = survey.is_counting;
-  if (survey.is_counting)
-    add_note(report, "The bricks are counting. Their progress: voldctl volume quota " + name + " list");
-  return {};
-}
-
 Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
   const std::string name = line["NAME"];
   if (line.has("list") || line.has("list-objects")) {
@@ -98,7 +68,8 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
     add_note(*report, "The volume's options may not have followed. Repeat the command. " + followed.error());
     report->exit_code = kExitPartial;
   }
-  if (const auto asked = await_quota_change(place, name, *report); !asked) {
+  const uint64_t map_version = report->json.at("result").at("map_version");
+  if (const auto asked = await_quota_change(place, name, map_version, *report); !asked) {
     add_note(*report, "It is not known whether the bricks have the change. " + asked.error());
     report->exit_code = kExitPartial;
   }
@@ -106,6 +77,35 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
 }
 
 }  // namespace
+
+Explained<void> await_quota_change(const Place& place, const std::string& name, uint64_t map_version, Report& report) {
+  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
+  const auto read = read_volume_with_secrets(place, name);
+  if (!read) return explain(read.error());
+  if (!(*read)->map.started) return {};
+  mgmt::Volume volume = **read;
+  volume.map.version = map_version;
+  mgmt::QuotaBricks bricks(volume, kAskQuotasMs);
+  mgmt::QuotaSurvey survey;
+  for (const int64_t begun_ms = boottime_ms();; std::this_thread::sleep_for(kQuotaPoll)) {
+    survey = mgmt::QuotaSurvey::of(bricks);
+    survey.is_counting &= volume.map.quotas.enabled;
+    const int64_t wait_ms = !survey.with_older_map.empty() ? kQuotaMapWaitMs
+                            : survey.is_counting           ? kQuotaCountWaitMs
+                                                           : 0;
+    if (boottime_ms() >= begun_ms + wait_ms) break;
+  }
+  Json pending = Json::array();
+  for (const std::string& brick : survey.silent)
+    pending.push_back({{"brick", brick}, {"trouble", "it does not answer"}});
+  for (const std::string& brick : survey.with_older_map)
+    pending.push_back({{"brick", brick}, {"trouble", "it gets the change from its own voldmgmt"}});
+  add_pending(report, pending, "these bricks do not enforce the change yet:");
+  report.json["counting"] = survey.is_counting;
+  if (survey.is_counting)
+    add_note(report, "The bricks are counting. Their progress: voldctl volume quota " + name + " list");
+  return {};
+}
 
 std::vector<Verb> quota_verbs() {
   return {{.name = "quota",
