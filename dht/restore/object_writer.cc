@@ -8,22 +8,25 @@
 
 #include "brick/wire/statx.h"
 #include "dht/components.h"
+#include "dht/names/brick_sync.h"
 #include "dht/restore/restore_job.h"
 
 namespace voldfs::dht {
 namespace {
 
 constexpr size_t kHoleBytes = 4096;  // the smallest hole that is made
+// Before it writes more than this to a file, a restore looks at the free space of the brick.
+constexpr uint64_t kSmallCopyBytes = uint64_t{256} << 10;
+constexpr int kCopyPlacesMax = 256;  // that are tried, each on a brick at random
 
 // Makes the data of an open file that of a file in the older snapshot. It writes only what differs, because bricks keep
-// what is overwritten. It releases the open.
+// what is overwritten.
 class DataWriter {
  public:
   DataWriter(const RestoreJob& job, const SnapshotObject& source, Entry live, OpenFilePtr file)
       : job_(job), source_(source), live_(std::move(live)), file_(std::move(file)) {}
-  ~DataWriter() { job_.volume.release(file_, kAsRoot); }
-  DataWriter(const DataWriter&) = delete;
-  DataWriter& operator=(const DataWriter&) = delete;
+
+  bool has_changed() const { return has_changed_; }
 
   Result<void> write() {
     const uint64_t size = source_.attr.size;
@@ -33,6 +36,7 @@ class DataWriter {
     // It grows last, since an append makes the brick keep nothing.
     if (live_.attr.size > size)
       if (auto cut = set_size(); !cut) return cut;
+    if (auto freed = free_if_copied_on_write(*ranges); !freed) return freed;
     const auto written = for_each_piece(
         *ranges, [this](uint64_t offset) { return next_data(offset); },
         [this](wire::Range piece) { return write_piece(piece); });
@@ -48,6 +52,31 @@ class DataWriter {
   Result<void> set_size() {
     has_changed_ = true;
     return job_.volume.setattr(live_.node, file_, source_.attr, wire::kSetSize, kAsRoot).map([](const Entry&) {});
+  }
+
+  // btrfs writes beside the old data, and frees an extent only when none of it is in use. So on a disk that is nearly
+  // full, all that is to be overwritten is punched out first. Only btrfs reports no number of inodes.
+  Result<void> free_if_copied_on_write(std::vector<wire::Range> ranges) {
+    const uint64_t common = std::min(source_.attr.size, live_.attr.size);
+    std::erase_if(ranges, [&](const wire::Range& range) { return range.offset >= common; });
+    uint64_t bytes = 0;
+    for (wire::Range& range : ranges) bytes += range.size = std::min(range.size, common - range.offset);
+    if (job_.match.twins.contains(source_.id())) {
+      const auto rewritten = job_.files.rewritten.find(source_.id());
+      bytes = rewritten == job_.files.rewritten.end() ? 0 : rewritten->second;
+    }
+    if (bytes <= kSmallCopyBytes) return {};
+    const SubvolumeId brick = live_.node->location().brick;
+    const auto disk = job_.space_of(brick);
+    if (!disk) return fail(disk.error());
+    if (disk->files != 0 || disk->blocks_available > disk->reserve_blocks + 3 * bytes / disk->block_size) return {};
+    has_changed_ = true;
+    for (const wire::Range& range : ranges) {
+      const auto punched =
+          job_.volume.fallocate(file_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.offset, range.size, kAsRoot);
+      if (!punched) return fail(punched.error());
+    }
+    return sync_bricks(job_.volume.components().rpc, {brick}, kAsRoot);
   }
 
   Result<uint64_t> next_live_data(uint64_t offset) const {
@@ -128,41 +157,52 @@ class DataWriter {
   bool has_changed_ = false;
 };
 
-Result<void> write_xattrs(const RestoreJob& job, const SnapshotObject& object, const NodePtr& node) {
+// True: some have changed.
+Result<bool> write_xattrs(const RestoreJob& job, const SnapshotObject& object, const NodePtr& node) {
   const auto wanted = job.pair.older.xattrs(object, kAsRoot);
   if (!wanted) return fail(wanted.error());
-  const auto names = job.volume.listxattr(node, kAsRoot);
-  if (!names) return fail(names.error());
-  for (const std::string_view name : wire::split_texts(*names))
-    if (!wanted->contains(name))
-      if (auto removed = job.volume.removexattr(node, name, kAsRoot); !removed) return removed;
-  for (const auto& [name, value] : *wanted)
-    if (auto set = job.volume.setxattr(node, name, value, 0, kAsRoot); !set) return set;
-  return {};
+  const auto list = job.volume.listxattr(node, kAsRoot);
+  if (!list) return fail(list.error());
+  const std::vector<std::string_view> names = wire::split_texts(*list);
+  bool has_changed = false;
+  for (const std::string_view name : names) {
+    if (wanted->contains(name)) continue;
+    if (auto removed = job.volume.removexattr(node, name, kAsRoot); !removed) return fail(removed.error());
+    has_changed = true;
+  }
+  for (const auto& [name, value] : *wanted) {
+    if (std::ranges::count(names, name) != 0 && job.volume.getxattr(node, name, kAsRoot) == value) continue;
+    if (auto set = job.volume.setxattr(node, name, value, 0, kAsRoot); !set) return fail(set.error());
+    has_changed = true;
+  }
+  return has_changed;
 }
 
-// In this order, because a new owner clears capabilities and set-id bits, and an ACL changes the mode.
-Result<void> write_attributes(const RestoreJob& job, const SnapshotObject& object, const Entry& live) {
+// In this order, because a new owner clears capabilities and set-id bits, and an ACL changes the mode. It sets only
+// what differs, because the brick records the state before a change. `is_stale`: the mode and the times may differ from
+// those in `live`.
+Result<void> write_attributes(const RestoreJob& job, const SnapshotObject& object, const Entry& live, bool is_stale) {
   const auto set = [&](uint32_t valid) {
     return job.volume.setattr(live.node, nullptr, object.attr, valid, kAsRoot).map([](const Entry&) {});
   };
-  if (live.attr.uid != object.attr.uid || live.attr.gid != object.attr.gid)
+  const wire::Attr &wanted = object.attr, &has = live.attr;
+  const bool changes_owner = has.uid != wanted.uid || has.gid != wanted.gid;
+  if (changes_owner)
     if (auto owned = set(wire::kSetOwners); !owned) return owned;
-  if (auto written = write_xattrs(job, object, live.node); !written) return written;
-  return set(wire::kSetAtime | wire::kSetMtime | (object.type == wire::ObjectType::kSymlink ? 0 : wire::kSetMode));
+  const auto changed_xattrs = write_xattrs(job, object, live.node);
+  if (!changed_xattrs) return fail(changed_xattrs.error());
+  if (is_stale || changes_owner || *changed_xattrs || has.mode != wanted.mode || !have_same_mtime(has, wanted))
+    return set(wire::kSetAtime | wire::kSetMtime | (object.type == wire::ObjectType::kSymlink ? 0 : wire::kSetMode));
+  return has.atime != wanted.atime || has.atime_ns != wanted.atime_ns ? set(wire::kSetAtime) : Result<void>();
 }
 
 // Opens the removed file itself. ENOENT: no brick keeps it, or it is still in use.
 Result<Created> revive_file(const RestoreJob& job, const SnapshotObject& file) {
   Components& parts = job.volume.components();
-  // A rebalance may have moved it before its removal.
-  std::vector<SubvolumeId> bricks{file.brick};
-  if (const auto changed = job.pair.changed.find(file.id()); changed != job.pair.changed.end())
-    std::ranges::remove_copy(changed->second, std::back_inserter(bricks), file.brick);
   const wire::SnapshotControlBody body{
       .step = wire::SnapshotStep::kRevive, .snapshot = job.pair.older.snapshot().number, .file = file.id()};
-  for (const SubvolumeId brick : bricks) {
-    auto reply = parts.rpc.call(brick, wire::Request(wire::Op::kSnapshotControl, body), kAsRoot);
+  for (const SubvolumeId brick : bricks_to_revive_at(job, file.id())) {
+    auto reply = job.take_step(brick, body);
     if (!reply && reply.error().code == ENOENT) continue;
     if (!reply) return fail(reply.error());
     const auto revived = reply->body<wire::EntryBody>();
@@ -174,21 +214,55 @@ Result<Created> revive_file(const RestoreJob& job, const SnapshotObject& file) {
   return fail(ENOENT);
 }
 
+Result<void> trim_records(const RestoreJob& job, const SnapshotObject& file, SubvolumeId brick) {
+  const auto request = job.files.trimmed.find(file.id());
+  if (request == job.files.trimmed.end()) return {};
+  std::vector<std::byte> data;
+  wire::append_bytes(data, wire::bytes_of(request->second));
+  wire::append_bytes(data, std::as_bytes(std::span(file.name)));
+  const auto reply = job.take_step(
+      brick, {.step = wire::SnapshotStep::kTrim, .snapshot = job.pair.newer.snapshot().number, .file = file.id()},
+      data);
+  // After a failover the set's primary may run release 0.4.0.
+  return reply || reply.error().code == EINVAL ? Result<void>() : fail(reply.error());
+}
+
+Result<bool> has_space_for(const RestoreJob& job, SubvolumeId brick, uint64_t bytes) {
+  if (bytes <= kSmallCopyBytes) return true;
+  const auto disk = job.space_of(brick);
+  if (!disk) return fail(disk.error());
+  return disk->blocks_available > disk->reserve_blocks + bytes / disk->block_size;
+}
+
+// Opens a new file without a name, on a brick that has the space for a copy of `file`.
+Result<Created> create_copy(const RestoreJob& job, const SnapshotObject& file, const NodePtr& dir) {
+  const uint64_t bytes = std::min(file.attr.blocks * S_BLKSIZE, file.attr.size);
+  for (int places = 0; places < kCopyPlacesMax; ++places) {
+    auto made = job.volume.tmpfile(dir, S_IFREG | 0600, O_RDWR, kAsRoot);
+    if (!made) return made;
+    const auto fits = has_space_for(job, made->entry.node->location().brick, bytes);
+    if (fits == true) return made;
+    job.volume.release(made->file, kAsRoot);
+    if (!fits) return fail(fits.error());
+  }
+  return fail(ENOSPC);
+}
+
+// The file gets its name last. After an interruption a copy vanishes, and a revived file is kept as before.
 Result<Entry> bring_back_file(const RestoreJob& job, const SnapshotObject& file, const NodePtr& dir,
                               const std::string& name) {
   auto made = revive_file(job, file);
   const bool is_revived = made.has_value();
-  if (!made && made.error().code == ENOENT) made = job.volume.tmpfile(dir, S_IFREG | 0600, O_RDWR, kAsRoot);
+  if (!made && made.error().code == ENOENT) made = create_copy(job, file, dir);
   if (!made) return fail(made.error());
-  DataWriter writer(job, file, made->entry, made->file);
-  // A copy gets its name last, so that half a copy takes no room after an interruption.
-  if (!is_revived)
-    if (auto written = writer.write(); !written) return fail(written.error());
-  auto linked = job.volume.link(made->entry.node, dir, name, kAsRoot);
+  const NodePtr& node = made->entry.node;
+  auto linked = write_over(job, file, made->entry, made->file).and_then([&] {
+    return job.volume.link(node, dir, name, kAsRoot);
+  });
+  job.volume.release(made->file, kAsRoot);
   if (!linked || !is_revived) return linked;
   ++job.report.files_revived;
-  if (auto written = writer.write(); !written) return fail(written.error());
-  return linked;
+  return trim_records(job, file, node->location().brick).and_then([&] { return linked; });
 }
 
 Result<Entry> make_like(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
@@ -210,18 +284,16 @@ Result<NodePtr> bring_back(const RestoreJob& job, const SnapshotObject& object, 
                            const std::string& name) {
   const auto made = make_like(job, object, dir, name);
   if (!made) return fail(made.error());
-  if (!object.is_directory())
-    if (auto written = write_attributes(job, object, *made); !written) return fail(written.error());
+  if (!object.is_directory() && object.type != wire::ObjectType::kFile)
+    if (auto written = write_over(job, object, *made, nullptr); !written) return fail(written.error());
   return made->node;
 }
 
-Result<void> write_over(const RestoreJob& job, const SnapshotObject& object, const Entry& live) {
-  if (object.type == wire::ObjectType::kFile) {
-    const auto file = job.volume.open(live.node, O_RDWR, kAsRoot);
-    if (!file) return fail(file.error());
-    if (auto written = DataWriter(job, object, live, *file).write(); !written) return written;
-  }
-  return write_attributes(job, object, live);
+Result<void> write_over(const RestoreJob& job, const SnapshotObject& object, const Entry& live,
+                        const OpenFilePtr& file) {
+  if (!file) return write_attributes(job, object, live, /*is_stale=*/true);
+  DataWriter writer(job, object, live, file);
+  return writer.write().and_then([&] { return write_attributes(job, object, live, writer.has_changed()); });
 }
 
 }  // namespace voldfs::dht

@@ -1,13 +1,13 @@
+// Finds the files and directories that would stop a restore.
+
 #include <fmt/format.h>
-#include <sys/stat.h>
+#include <linux/fs.h>
 
 #include <algorithm>
 #include <chrono>
-#include <map>
 #include <system_error>
 #include <thread>
 
-#include "dht/components.h"
 #include "dht/restore/restore_job.h"
 
 namespace voldfs::dht {
@@ -17,110 +17,83 @@ namespace {
 constexpr int kWriterLooksMax = 10;
 constexpr std::chrono::milliseconds kWriterPause{100};
 
-using BytesByBrick = std::map<SubvolumeId, uint64_t>;
-
-// A piece that differs is either kept for the newer snapshot, or allocated.
-Result<BytesByBrick> room_for_rewrites(const RestoreJob& job) {
-  BytesByBrick room;
-  for (const Id& id : job.match.modified) {
-    const SnapshotObject& twin = job.trees.newer.at(job.match.twins.at(id));
-    if (twin.type != wire::ObjectType::kFile) continue;
-    const auto bytes = job.pair.differing_bytes(job.trees.older.at(id), twin, UINT64_MAX, job.steps);
-    if (!bytes) return fail(bytes.error());
-    room[twin.brick] += *bytes;
-  }
-  return room;
-}
-
-std::unordered_set<Id> files_without_twin(const RestoreJob& job) {
-  std::unordered_set<Id> files;
-  for (const TreeName& name : job.match.missing) {
-    const SnapshotObject& file = job.trees.older.at(name);
-    if (file.type == wire::ObjectType::kFile && !job.match.twins.contains(file.id())) files.insert(file.id());
-  }
-  return files;
-}
-
-// Those of the files without a twin that live on outside the path, and so are copied instead of revived. That takes a
-// look at all changes of the volume, so call it only to avert a refusal.
-Explained<std::unordered_set<Id>> files_to_copy(const RestoreJob& job, std::unordered_set<Id> files) {
-  if (job.trees.is_whole_volume() || files.empty()) return std::unordered_set<Id>();
-  const auto all = changes_of_volume(job.pair, job.steps);
-  if (!all) return explain(job.pair.describe(all.error()));
-  std::erase_if(files, [&](const Id& id) {
-    return job.trees.newer.find(id) ? !job.trees.newer.has_other_names(id)
-                                    : all->older.find(id) && !all->newer.find(id);
-  });
-  return files;
-}
-
-uint64_t room_for_copies(const RestoreJob& job, const std::unordered_set<Id>& files) {
-  uint64_t bytes = 0;
-  for (const Id& id : files) bytes += job.trees.older.at(id).attr.blocks * S_BLKSIZE;
-  return bytes;
-}
-
-std::string brick_in_words(const RestoreJob& job, SubvolumeId ordinal) {
-  const auto map = job.volume.map();
-  const BrickEntry* brick = map->brick(ordinal);
-  return brick ? fmt::format("brick {}:{}", brick->node, brick->path) : fmt::format("brick {}", ordinal);
-}
-
-tl::unexpected<std::string> no_answer_from(const RestoreJob& job, SubvolumeId brick, Error error) {
-  return explain(
-      fmt::format("Cannot ask {}: {}.", brick_in_words(job, brick), std::generic_category().message(error.code)));
-}
-
-tl::unexpected<std::string> too_little_room(const std::string& where, uint64_t needed, uint64_t available) {
-  constexpr uint64_t kMib = 1 << 20;
-  return explain(
-      fmt::format("The restore needs {} MiB on {}, which has {} MiB free. Delete other snapshots, or restore "
-                  "a smaller path.",
-                  (needed + kMib - 1) / kMib, where, available / kMib));
-}
+constexpr uint32_t kProtectingFlags = FS_IMMUTABLE_FL | FS_APPEND_FL;
 
 Explained<std::unordered_set<Id>> open_for_writing(const RestoreJob& job, const std::unordered_set<Id>& among) {
   std::unordered_set<Id> open;
-  const wire::SnapshotControlBody body{.step = wire::SnapshotStep::kWriters};
   for (const SubvolumeId brick : job.pair.newer.bricks()) {
-    const auto reply =
-        job.volume.components().rpc.call(brick, wire::Request(wire::Op::kSnapshotControl, body), kAsRoot);
+    const auto reply = job.take_step(brick, {.step = wire::SnapshotStep::kWriters});
     const auto ids = reply ? wire::parse_array<Id>(reply->data) : fail(reply.error());
-    if (!ids) return no_answer_from(job, brick, ids.error());
+    if (!ids) return job.no_answer_from(brick, ids.error());
     std::ranges::copy_if(*ids, std::inserter(open, open.end()), [&](const Id& id) { return among.contains(id); });
   }
   return open;
 }
 
-}  // namespace
-
-Explained<void> check_restore_room(const RestoreJob& job) {
-  auto room = room_for_rewrites(job);
-  if (!room) return explain(job.pair.describe(room.error()));
-  std::map<Id, uint64_t> by_file_system;  // which bricks may share
-  uint64_t all_needed = 0, all_available = 0;
-  for (const SubvolumeId brick : job.pair.newer.bricks()) {
-    const auto reply = job.volume.components().rpc.call(brick, wire::Request(wire::Op::kStatfs), kAsRoot);
-    const auto disk = reply ? reply->body<wire::StatfsReply>() : fail(reply.error());
-    if (!disk) return no_answer_from(job, brick, disk.error());
-    const uint64_t available =
-        (disk->blocks_available - std::min(disk->blocks_available, disk->reserve_blocks)) * disk->block_size;
-    if (!by_file_system.contains(disk->file_system)) all_available += available;
-    all_needed += (*room)[brick];
-    const uint64_t needed = by_file_system[disk->file_system] += (*room)[brick];
-    if (needed > available) return too_little_room(brick_in_words(job, brick), needed, available);
+// The live objects whose data, attributes, names or entries change. None stands for the directory above the path.
+std::unordered_set<Id> objects_to_change(const RestoreJob& job) {
+  const TreeMatch& match = job.match;
+  std::unordered_set<Id> ids;
+  for (const auto* list : {&match.modified, &match.retimed})
+    for (const Id& id : *list) ids.insert(match.twins.at(id));
+  for (const auto& [id, bytes] : job.files.rewritten)
+    for (const TreeName& name : job.trees.newer.names_of(match.twins.at(id))) ids.insert(name.dir);
+  for (const TreeName& name : match.surplus) ids.insert({name.dir, job.trees.newer.at(name).id()});
+  for (const TreeName& name : match.missing) {
+    if (const auto place = match.in_newer(name)) ids.insert(place->dir);
+    if (const auto twin = match.twins.find(job.trees.older.at(name).id()); twin != match.twins.end())
+      ids.insert(twin->second);
   }
-  const std::unordered_set<Id> files = files_without_twin(job);
-  if (all_needed + room_for_copies(job, files) <= all_available) return {};
-  const auto copied = files_to_copy(job, files);
-  if (!copied) return explain(copied.error());
-  all_needed += room_for_copies(job, *copied);
-  if (all_needed > all_available) return too_little_room("the volume", all_needed, all_available);
-  return {};
+  return ids;
 }
 
+// Snapshots do not keep these flags, so it asks the live volume. One thread.
+class ProtectionProbe {
+ public:
+  explicit ProtectionProbe(const RestoreJob& job) : job_(job) {}
+
+  Result<bool> is_protected(const Id& id) {
+    // The directory above the path keeps its attributes, so it may be append-only if it loses no name.
+    if (id.is_none()) return has_flags(id, loses_top_name() ? kProtectingFlags : FS_IMMUTABLE_FL);
+    const SnapshotObject* inside = job_.trees.newer.find(id);
+    const SnapshotObject& object = inside ? *inside : job_.trees.outside.at(id);
+    if (object.is_directory()) return has_flags(id, kProtectingFlags);
+    return directory(object.dir)
+        .and_then([&](const NodePtr& dir) { return job_.volume.lookup(dir, object.name, kAsRoot); })
+        .map([](const Entry& live) { return (live.attr.flags & wire::kAttrProtected) != 0; });
+  }
+
+  std::string path_of(const Id& id) const {
+    if (job_.trees.newer.find(id)) return job_.trees.newer.path_of(id);
+    return id.is_none() ? "The directory above " + job_.report.preview.path : job_.trees.older.path_of(id);
+  }
+
+ private:
+  bool loses_top_name() const { return job_.match.missing.empty() || !job_.match.surplus.empty(); }
+
+  Result<bool> has_flags(const Id& dir, uint32_t wanted) {
+    const auto flags =
+        directory(dir).and_then([&](const NodePtr& node) { return job_.volume.get_flags(node, kAsRoot); });
+    if (!flags && (flags.error().code == ENOTTY || flags.error().code == EOPNOTSUPP)) return false;
+    return flags.map([&](uint32_t set) { return (set & wanted) != 0; });
+  }
+
+  Result<NodePtr> directory(const Id& id) {
+    if (const auto known = directories_.find(id); known != directories_.end()) return known->second;
+    return job_.live_directory(id).map([&](const NodePtr& dir) { return directories_[id] = dir; });
+  }
+
+  const RestoreJob& job_;
+  std::unordered_map<Id, NodePtr> directories_;
+};
+
+std::string is_or_are(size_t count) { return count == 1 ? "is" : fmt::format("and {} more are", count - 1); }
+
+}  // namespace
+
 Explained<void> check_no_writers(const RestoreJob& job) {
-  std::unordered_set<Id> to_change = files_without_twin(job);  // a removed file may still be open
+  std::unordered_set<Id> to_change;
+  for (const auto& [id, kept] : job.files.revivable) to_change.insert(id);  // a removed file may still be open
   for (const Id& id : job.match.modified) to_change.insert(job.match.twins.at(id));
   for (const TreeName& name : job.match.surplus) to_change.insert(job.trees.newer.at(name).id());
   auto open = open_for_writing(job, to_change);
@@ -129,17 +102,31 @@ Explained<void> check_no_writers(const RestoreJob& job) {
     open = open_for_writing(job, to_change);
   }
   if (!open) return explain(open.error());
-  std::unordered_set<Id> absent = *open;
-  std::erase_if(absent, [&](const Id& id) { return job.trees.newer.find(id) != nullptr; });
-  const auto copied = files_to_copy(job, std::move(absent));
-  if (!copied) return explain(copied.error());
-  for (const Id& id : *copied) open->erase(id);
   if (open->empty()) return {};
   const Id& first = *open->begin();
   return explain(fmt::format("{} {} open for writing. Stop the programs that write there.",
                              job.trees.newer.find(first) ? job.trees.newer.path_of(first)
                                                          : "The removed file " + job.trees.older.path_of(first),
-                             open->size() == 1 ? "is" : fmt::format("and {} more are", open->size() - 1)));
+                             is_or_are(open->size())));
+}
+
+Explained<void> check_not_protected(const RestoreJob& job) {
+  ProtectionProbe probe(job);
+  std::vector<std::string> paths;
+  for (const Id& id : objects_to_change(job)) {
+    const auto is_protected = probe.is_protected(id);
+    if (!is_protected) {
+      const int code = is_protected.error().code;
+      return explain(fmt::format(
+          "{} cannot be examined: {}.", probe.path_of(id),
+          code == ENOENT || code == ESTALE ? "it has changed meanwhile" : std::generic_category().message(code)));
+    }
+    if (*is_protected) paths.push_back(probe.path_of(id));
+    if (auto going = job.steps.advance(0); !going) return explain(job.pair.describe(going.error()));
+  }
+  if (paths.empty()) return {};
+  return explain(fmt::format("{} {} immutable or append-only. Clear that with chattr -ia, or restore another path.",
+                             std::ranges::min(paths), is_or_are(paths.size())));
 }
 
 }  // namespace voldfs::dht

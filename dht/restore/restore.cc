@@ -2,118 +2,170 @@
 
 #include <fmt/format.h>
 
-#include <filesystem>
+#include <algorithm>
 
-#include "brick/base/text/user_text.h"
+#include "dht/components.h"
 #include "dht/restore/restore_job.h"
+#include "dht/restore/restored_path.h"
 #include "dht/snapshot/control.h"
 
 namespace voldfs::dht {
 namespace {
 
-Explained<std::vector<std::string>> split_restored_path(const std::string& path) {
-  if (path.empty()) return explain("The path is empty. The whole volume is \"/\".");
-  std::vector<std::string> names;
-  for (const std::filesystem::path& name : std::filesystem::path(path).relative_path()) {
-    if (name.empty() || name == ".") continue;
-    if (!wire::check_name(name.native()))
-      return explain(fmt::format("A path cannot have the name {}.", quote_for_message(name.native())));
-    names.push_back(name.native());
-  }
-  return names;
-}
+constexpr size_t kPreviewPathsMax = 3;
 
-// Follows no symbolic link.
-Explained<ComparedPath> find_in_both(const SnapshotPair& pair, const std::vector<std::string>& names) {
-  const auto child = [](const SnapshotReader& reader, const Result<MaybeObject>& parent, const std::string& name) {
-    return parent.and_then([&](const MaybeObject& dir) {
-      return dir && dir->is_directory() ? whole_or_none(reader.lookup(*dir, name, kAsRoot)) : MaybeObject();
-    });
+// Any failure is met again by the snapshot, which explains it. A brick of 0.4.0 does not know the step, and applies
+// its quotas to each change.
+void announce_restore(Volume& volume) {
+  Components& parts = volume.components();
+  const auto make = [](SubvolumeId) {
+    return wire::Request(wire::Op::kSnapshotControl, wire::SnapshotControlBody{wire::SnapshotStep::kBeginRestore});
   };
-  auto was = whole_or_none(pair.older.directory(kRootId, kAsRoot));
-  auto is = whole_or_none(pair.newer.directory(kRootId, kAsRoot));
-  std::string path, missing_above;
-  Id above;
-  for (const std::string& name : names) {
-    if (const MaybeObject dir = is.value_or(std::nullopt); dir && dir->is_directory()) above = dir->id();
-    else if (missing_above.empty()) missing_above = path;
-    was = child(pair.older, was, name), is = child(pair.newer, is, name);
-    path += "/" + name;
-  }
-  if (!was || !is) return explain(pair.describe(was ? is.error() : was.error()));
-  if (!*was && !*is)
-    return explain(fmt::format("Neither snapshot {} nor the volume has {}. A path begins at the root of the volume.",
-                               pair.older.snapshot().name, path));
-  if (!missing_above.empty())
-    return explain(fmt::format("The volume has no directory {} now. Make it first, or restore it.", missing_above));
-  return ComparedPath{path, names.back(), above, *was, *is};
+  parts.rpc.ask(parts.topology.all_ordinals(), make, kAsRoot);
 }
 
-Explained<ChangedTrees> changes_below(const SnapshotPair& pair, const std::vector<std::string>& names, StepCount& steps,
-                                      RestoreReport& report) {
-  const auto describe = [&](Error error) { return pair.describe(error); };
-  if (names.empty()) return changes_of_volume(pair, steps).map_error(describe);
-  const auto path = find_in_both(pair, names);
+void describe_changes(const RestoreJob& job) {
+  RestorePreview& preview = job.report.preview;
+  const TreeMatch& match = job.match;
+  const auto list = [](std::vector<std::string>& paths, const PartialTree& tree, const auto& changes) {
+    for (size_t i = 0; i < std::min(changes.size(), kPreviewPathsMax); ++i) paths.push_back(tree.path_of(changes[i]));
+    return changes.size();
+  };
+  preview.names_restored = list(preview.some_restored, job.trees.older, match.missing);
+  preview.names_removed = list(preview.some_removed, job.trees.newer, match.surplus);
+  preview.objects_reverted = list(preview.some_reverted, job.trees.older, match.modified);
+  preview.is_equal = match.is_equal();
+}
+
+// Pairs the newer snapshot with the one before it.
+Explained<SnapshotPair> latest_changes(const RestoreJob& job) {
+  const auto found = list_snapshots(job.volume);
+  if (!found) return explain(found.error());
+  Snapshot before = job.pair.older.snapshot();
+  for (const Snapshot& each : found->list.snapshots)
+    if (each.number > before.number && each.number < job.pair.newer.snapshot().number) before = each;
+  return SnapshotPair::open(job.volume, before, job.pair.newer.snapshot());
+}
+
+// Whether the restore removes or overwrites a file that no snapshot has in its present state.
+bool destroys_unsaved_files(const RestoreJob& job, const SnapshotPair& recent) {
+  const auto is_unsaved = [&](const SnapshotObject& live) {
+    // A brick that was added records nothing before its first snapshot.
+    const bool is_on_new_brick = live.brick > recent.older.snapshot().last_ordinal;
+    return !live.is_directory() && (is_on_new_brick || recent.changed.contains(live.id()));
+  };
+  const auto is_lost = [&](const TreeName& name) {
+    const SnapshotObject& live = job.trees.newer.at(name);
+    return !job.match.taken.contains(live.id()) && is_unsaved(live);
+  };
+  return std::ranges::any_of(job.match.surplus, is_lost) || std::ranges::any_of(job.match.modified, [&](const Id& id) {
+           return is_unsaved(job.trees.newer.at(job.match.twins.at(id)));
+         });
+}
+
+// Decides whether the undo snapshot stays.
+Explained<void> fit_into_disks(RestoreJob& job, bool wants_undo) {
+  const auto accept = [&](std::unordered_map<Id, wire::TrimRequest> trimmed, bool keeps_undo) {
+    job.files.trimmed = std::move(trimmed);
+    job.report.preview.keeps_undo = keeps_undo;
+    return Explained<void>();
+  };
+  std::string shortage;
+  if (wants_undo) {
+    auto with_undo = check_restore_room(job, nullptr);
+    if (with_undo) return accept(std::move(*with_undo), /*keeps_undo=*/true);
+    shortage = with_undo.error();
+  }
+  const auto recent = latest_changes(job);
+  if (!recent) return explain(recent.error());
+  auto without = check_restore_room(job, &*recent);
+  if (!without) {
+    return explain(fmt::format("{} Make space there, or restore a smaller path. Do not delete snapshot {}.",
+                               without.error(), job.pair.older.snapshot().name));
+  }
+  if (!wants_undo || !destroys_unsaved_files(job, *recent)) return accept(std::move(*without), /*keeps_undo=*/false);
+  return explain(shortage + " It fits with --no-undo, which keeps no snapshot of what it overwrites and removes.");
+}
+
+bool is_within(const RestorePreview& now, const RestorePreview& agreed) {
+  return !agreed.is_equal &&
+         (now.path == agreed.path && now.is_path_new == agreed.is_path_new &&
+          now.names_removed <= agreed.names_removed && now.objects_reverted <= agreed.objects_reverted &&
+          (now.keeps_undo || !agreed.keeps_undo));
+}
+
+// Plans the restore, and makes every check. It changes nothing.
+Explained<void> look(RestoreJob& job, const RestoredPath& path, const RestoreOptions& options) {
+  const auto found = path.find(job.pair);
+  if (!found) return explain(found.error());
+  const std::optional<ComparedPath>& below = *found;
+  job.report.preview.path = below ? below->path : "/";
+  job.report.preview.is_path_new = below && !below->older;
+  if (auto planned = plan_restore(job, below); !planned) return planned;
+  describe_changes(job);
+  if (auto told = report_quota_changes(job); !told) return explain(job.pair.describe(told.error()));
+  if (job.match.is_equal()) return {};
+  for (const auto check : {check_no_writers, check_not_protected, check_restore_quotas})
+    if (auto passed = check(job); !passed) return passed;
+  if (auto fits = fit_into_disks(job, options.keeps_undo); !fits) return fits;
+  if (options.agreed && !is_within(job.report.preview, *options.agreed))
+    return explain("The files have changed since the question. Stop the programs that write there, and try again.");
+  return {};
+}
+
+Explained<void> delete_undo_snapshot(Volume& volume, const Snapshot& undo) {
+  return delete_snapshot(volume, undo.name, undo.id).map_error([&](const std::string& why) {
+    return fmt::format("Snapshot {} is left over. {}", undo.name, why);
+  });
+}
+
+tl::unexpected<std::string> refuse_restore(Volume& volume, const Snapshot& undo, const std::string& why) {
+  const auto deleted = delete_undo_snapshot(volume, undo);
+  return explain(why + " Nothing was restored." + (deleted ? "" : " " + deleted.error()));
+}
+
+Explained<RestoreReport> look_and_restore(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options,
+                                          bool only_looks) {
+  const auto path = RestoredPath::parse(options.path);
   if (!path) return explain(path.error());
-  report.is_path_new = !path->older;
-  return changes_of_path(pair, *path, steps).map_error(describe);
-}
+  announce_restore(volume);
+  const auto present = take_snapshot(volume, {.name = options.undo_name, .has_timestamp = false});
+  if (!present) return explain("A restore first takes a snapshot of the present state. " + present.error());
+  const auto pair = SnapshotPair::open(volume, snapshot, *present);
+  if (!pair) return refuse_restore(volume, *present, pair.error());
 
-std::vector<std::string> quotas_that_end(const RestoreJob& job) {
-  std::vector<std::string> paths;
-  const auto map = job.volume.map();
-  for (const Quota& quota : map->quotas.limits) {
-    const PartialTree& tree = job.trees.older.find(quota.directory) ? job.trees.older : job.trees.newer;
-    if (tree.find(quota.directory) && !job.match.taken.contains(quota.directory))
-      paths.push_back(tree.path_of(quota.directory));
-  }
-  return paths;
-}
-
-// Sets report.undo before its first change.
-Explained<void> undo_changes(Volume& volume, const SnapshotPair& pair, const std::vector<std::string>& names,
-                             const RestoreOptions& options, RestoreReport& report) {
+  RestoreReport report;
+  RestorePhase phase = RestorePhase::kComparing;
   StepCount steps{[&](const StepCount& count) {
-    const RestorePhase phase = report.undo ? RestorePhase::kRestoring : RestorePhase::kComparing;
     return !options.progress || options.progress({phase, count.done, count.total, report.copied_bytes});
   }};
-  const auto trees = changes_below(pair, names, steps, report);
-  if (!trees) return explain(trees.error());
-  const auto match = match_trees(pair, *trees, steps);
-  if (!match) return explain(pair.describe(match.error()));
-  if (match->is_equal()) return {};
-  const RestoreJob job{volume, pair, *trees, *match, steps, report};
-  if (auto fits = check_restore_room(job); !fits) return fits;
-  if (auto quiet = check_no_writers(job); !quiet) return quiet;
-  report.undo = pair.newer.snapshot();
-  report.ended_quotas = quotas_that_end(job);
+  RestoreJob job{volume, *pair, steps, report};
+  if (auto passed = look(job, *path, options); !passed) return refuse_restore(volume, *present, passed.error());
+  const bool writes = !only_looks && !report.preview.is_equal;
+  if (writes && report.preview.keeps_undo) report.undo = *present;
+  else if (auto deleted = delete_undo_snapshot(volume, *present); !deleted)
+    return explain("Nothing was restored. " + deleted.error());
+  if (!writes) return report;
+
+  phase = RestorePhase::kRestoring;
   steps.done = 0;
-  auto written = write_older_tree(job);
+  const auto written = write_older_tree(job);
   volume.tell_releases();
-  return written;
+  if (written) return report;
+  return explain(fmt::format("{} Run the restore again to finish it{}.", written.error(),
+                             report.undo ? ", or restore snapshot " + present->name + " to undo it" : ""));
 }
 
 }  // namespace
 
 Explained<RestoreReport> restore_snapshot(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options) {
-  const auto names = split_restored_path(options.path);
-  if (!names) return explain(names.error());
-  const auto undo = take_snapshot(volume, {.name = options.undo_name, .has_timestamp = false});
-  if (!undo) return explain("A restore first takes a snapshot, by which it can be undone. " + undo.error());
-  RestoreReport report;
-  const auto done = SnapshotPair::open(volume, snapshot, *undo).and_then([&](const SnapshotPair& pair) {
-    return undo_changes(volume, pair, *names, options, report);
+  return look_and_restore(volume, snapshot, options, /*only_looks=*/false);
+}
+
+Explained<RestorePreview> preview_restore(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options) {
+  return look_and_restore(volume, snapshot, options, /*only_looks=*/true).map([](const RestoreReport& report) {
+    return report.preview;
   });
-  if (report.undo) {
-    if (done) return report;
-    return explain(fmt::format("{} Run the restore again to finish it, or restore snapshot {} to undo it.",
-                               done.error(), undo->name));
-  }
-  const std::string outcome = done ? "Nothing differs." : done.error() + " Nothing was restored.";
-  if (const auto deleted = delete_snapshot(volume, undo->name); !deleted)
-    return explain(fmt::format("{} Snapshot {} is left over. {}", outcome, undo->name, deleted.error()));
-  if (!done) return explain(outcome);
-  return report;
 }
 
 }  // namespace voldfs::dht

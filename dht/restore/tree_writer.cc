@@ -1,5 +1,7 @@
+#include <fcntl.h>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <map>
 #include <system_error>
@@ -18,7 +20,7 @@ class TreeWriter {
 
   Explained<void> write() {
     job_.steps.total = match_.surplus.size() + match_.modified.size() + match_.missing.size();
-    // Removals come first, to make room in quotas.
+    // Removals come first, to free space.
     for (const auto phase : {&TreeWriter::remove_surplus, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
                              &TreeWriter::remove_spares, &TreeWriter::finish_directories})
       if (auto done = (this->*phase)(); !done) return done;
@@ -63,8 +65,12 @@ class TreeWriter {
     return {};
   }
 
+  // Those that shrink come first, to free space for those that grow.
   Explained<void> rewrite_files() {
-    for (const Id& id : match_.modified)
+    std::vector<Id> ids = match_.modified;
+    std::ranges::stable_partition(
+        ids, [&](const Id& id) { return older_.at(id).attr.blocks < newer_.at(twins_.at(id)).attr.blocks; });
+    for (const Id& id : ids)
       if (auto done = conclude(rewrite(older_.at(id)), older_, older_.names_of(id).front()); !done) return done;
     return {};
   }
@@ -96,7 +102,7 @@ class TreeWriter {
       const SnapshotObject& object = older_.at(*name);
       const auto written = directory(twins_.at(object.id()))
                                .and_then([&](const NodePtr& dir) { return job_.volume.getattr(dir, nullptr, kAsRoot); })
-                               .and_then([&](const Entry& live) { return write_over(job_, object, live); });
+                               .and_then([&](const Entry& live) { return write_over(job_, object, live, nullptr); });
       if (auto done = conclude(written, older_, *name); !done) return done;
     }
     return {};
@@ -126,7 +132,31 @@ class TreeWriter {
     if (!live) return fail(live.error());
     // What was written after the newer snapshot is not among the changed ranges.
     if (live->attr.size != twin.attr.size || !have_same_mtime(live->attr, twin.attr)) return fail(ESTALE);
-    return write_over(job_, object, *live);
+    if (object.type != wire::ObjectType::kFile) return write_over(job_, object, *live, nullptr);
+    const auto opened = job_.volume.open(live->node, O_RDWR, kAsRoot);
+    if (!opened) return fail(opened.error());
+    const auto written = job_.files.rewritten.contains(object.id()) ? rewrite_unnamed(object, *live, *opened)
+                                                                    : write_over(job_, object, *live, *opened);
+    job_.volume.release(*opened, kAsRoot);
+    return written;
+  }
+
+  // The file has no name while its data is a mixture. After an interruption it is a removed file, which the next
+  // restore revives and finishes.
+  Result<void> rewrite_unnamed(const SnapshotObject& object, const Entry& live, const OpenFilePtr& opened) {
+    const std::vector<TreeName>& names = newer_.names_of(live.node->id());
+    for (const TreeName& name : names) {
+      const auto unlinked = directory_to_change(name.dir).and_then(
+          [&](const NodePtr& dir) { return job_.volume.unlink(dir, name.name, kAsRoot, live.node->id()); });
+      if (!unlinked) return unlinked;
+    }
+    if (auto written = write_over(job_, object, live, opened); !written) return written;
+    for (const TreeName& name : names) {
+      const auto linked = directory(name.dir).and_then(
+          [&](const NodePtr& dir) { return job_.volume.link(live.node, dir, name.name, kAsRoot); });
+      if (!linked) return fail(linked.error());
+    }
+    return {};
   }
 
   Result<void> add(const TreeName& name) {
@@ -173,8 +203,7 @@ class TreeWriter {
 
   Result<NodePtr> directory(const Id& id) {
     if (const auto known = directories_.find(id); known != directories_.end()) return known->second;
-    const Trace trace{id.is_none() ? job_.trees.above : id, wire::ObjectType::kDirectory, {}, {}, {}};
-    auto dir = job_.volume.retrace(trace, kAsRoot);
+    auto dir = job_.live_directory(id);
     if (dir) directories_.emplace(id, *dir);
     return dir;
   }

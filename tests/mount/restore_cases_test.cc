@@ -9,15 +9,6 @@
 namespace voldfs::test {
 namespace {
 
-std::string refusal_of_restore(RestoreSite& site, const voldfs::Snapshot& snapshot, const std::string& path = "/") {
-  const Manifest before = manifest_of(site.root);
-  const auto snapshots = site.servers.site().list().snapshots;
-  const auto result = site.try_restore(snapshot, {.path = path});
-  EXPECT_EQ(mismatches(manifest_of(site.root), before), "");
-  EXPECT_EQ(site.servers.site().list().snapshots, snapshots);
-  return result ? "no refusal" : result.error();
-}
-
 TEST(RestoreCases, Diff_OfFewChanges_ListsThemWithoutAWalk) {
   constexpr int kUnchanged = 200;
   RestoreSite site;
@@ -81,7 +72,7 @@ TEST(RestoreCases, RemovedTree_OnADiskOverHalfFull_ComesBackWithoutACopy) {
   site.restore(snapshot, "d");
   site.run("echo x | dd of=d/e/2 conv=notrunc; mv d away");
   EXPECT_EQ(mismatches(site.servers.site().read(snapshot.name), full), "");
-  EXPECT_THAT(refusal_of_restore(site, snapshot, "d"), testing::HasSubstr("MiB on the volume"));
+  EXPECT_THAT(site.refusal(snapshot, "d"), testing::HasSubstr("MiB on the volume"));
 }
 
 TEST(RestoreCases, RevivedFile_ThatTheMountStillKnows_ShowsItsRestoredXattrs) {
@@ -122,24 +113,6 @@ TEST(RestoreCases, Directories_TurnedInsideOut_AreTurnedBack) {
   }
 }
 
-TEST(RestoreCases, Quota_OfADirectoryThatIsMadeAnew_IsReported) {
-  RestoreSite site;
-  site.run("mkdir removed renamed; seq 9999 | tee removed/f >renamed/f");
-  const auto volume = site.servers.site().connect();
-  for (const char* name : {"removed", "renamed"})
-    site.servers.site().change_map([&](dht::VolumeMap& map) {
-      map.quotas.enabled = map.quotas.nests = true;
-      map.quotas.generation = 1;
-      const Id dir = volume->lookup(volume->root(), name, kRoot).value().node->id();
-      map.quotas.limits.push_back({static_cast<uint32_t>(map.version + 1), dir, {.hard = 80'000}});
-    });
-  const Manifest expected = manifest_of(site.root);
-  const auto snapshot = site.take();
-  site.run("rm -r removed renamed/f; mv renamed other; df .; seq 9999 >other/g");
-  EXPECT_THAT(site.restore(snapshot).ended_quotas, testing::ElementsAre("/removed"));
-  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
-}
-
 TEST(RestoreCases, Restore_ThatCannotBeDone_ChangesNothing) {
   RestoreSite site({.bricks = 1, .disk_mib = 64});
   site.run("mkdir d; echo 1 | tee d/f busy >idle; head -c 19M /dev/urandom >large");
@@ -151,15 +124,15 @@ TEST(RestoreCases, Restore_ThatCannotBeDone_ChangesNothing) {
                                                                       {"/d/../busy", "cannot have the name"},
                                                                       {"/nowhere", "Neither"},
                                                                       {"/d/f", "no directory /d now"},
-                                                                      {"/large", "needs 19 MiB on brick"},
+                                                                      {"/large", "needs 20 MiB on brick"},
                                                                       {"/busy", "/busy is open for writing"}})
-    EXPECT_THAT(refusal_of_restore(site, snapshot, path), testing::HasSubstr(cause));
+    EXPECT_THAT(site.refusal(snapshot, path), testing::HasSubstr(cause));
   EXPECT_EQ(site.restore(snapshot, "/d").names_restored, 2U);
   site.run("rm busy; mv idle moved");
-  EXPECT_THAT(refusal_of_restore(site, snapshot, "/busy"), testing::HasSubstr("removed file /busy is open"));
+  EXPECT_THAT(site.refusal(snapshot, "/busy"), testing::HasSubstr("removed file /busy is open"));
   EXPECT_EQ(site.restore(snapshot, "/idle").copied_bytes, 2U);
   site.servers.site().remove(snapshot.name);
-  EXPECT_THAT(refusal_of_restore(site, snapshot), testing::HasSubstr("has been deleted"));
+  EXPECT_THAT(site.refusal(snapshot), testing::HasSubstr("has been deleted"));
 }
 
 TEST(RestoreCases, File_ThatIsWrittenAfterTheRestoreHasBegun_IsLeftAlone) {

@@ -41,6 +41,7 @@ class RestoreRounds {
   struct Look {
     std::string state{};  // what "modified" is about
     ino_t inode = 0;
+    bool is_directory = false;
   };
   struct Moment {
     voldfs::Snapshot snapshot{};
@@ -63,7 +64,8 @@ class RestoreRounds {
       struct stat attr {};
       EXPECT_EQ(::lstat((site_.root / key).c_str(), &attr), 0);
       const ManifestEntry plain = without_links(entry);
-      moment.looks[absolute(key)] = {plain.content + (S_ISDIR(attr.st_mode) ? "" : plain.stamps), attr.st_ino};
+      moment.looks[absolute(key)] = {plain.content + (S_ISDIR(attr.st_mode) ? "" : plain.stamps), attr.st_ino,
+                                     S_ISDIR(attr.st_mode)};
     }
     return moment;
   }
@@ -98,12 +100,33 @@ class RestoreRounds {
     EXPECT_EQ(paths, expected_paths);
   }
 
-  // `outside`, with the path as in `inside`. Hard links across that border, and the mtime above it, do not count.
-  static Manifest grafted(const Manifest& outside, const Manifest& inside, const std::string& path) {
+  // Where `then` has the directory that is at `path` now. Empty: nowhere.
+  static std::string former_place(const Moment& then, const Moment& now, const std::string& path) {
+    const auto live = now.looks.find(absolute(path));
+    if (live == now.looks.end() || !live->second.is_directory) return "";
+    for (const auto& [text, look] : then.looks)
+      if (look.inode == live->second.inode) return text.substr(1);
+    return "";
+  }
+
+  // The path in `then` that .snaps shows for `path`.
+  static std::string source_of(const Moment& then, const Moment& now, const std::filesystem::path& path, bool is_last) {
+    if (path.empty()) return "";
+    const std::string by_id = former_place(then, now, path);
+    if (!is_last && !by_id.empty()) return by_id;
+    const std::string by_name = source_of(then, now, path.parent_path(), /*is_last=*/false) / path.filename();
+    return by_id.empty() || then.manifest.contains(by_name) ? by_name : by_id;
+  }
+
+  // `outside`, with `path` as `source` is in `inside`. Hard links across that border, and the mtime above it, do not
+  // count.
+  static Manifest grafted(const Manifest& outside, const std::string& path, const Manifest& inside,
+                          const std::string& source) {
     Manifest all;
-    for (const bool is_inside : {false, true})
-      for (const auto& [key, entry] : is_inside ? inside : outside)
-        if ((key == path || key.starts_with(path + "/")) == is_inside) all[key] = without_links(entry);
+    for (const auto& [key, entry] : outside)
+      if (key != path && !key.starts_with(path + "/")) all[key] = without_links(entry);
+    for (const auto& [key, entry] : inside)
+      if (key == source || key.starts_with(source + "/")) all[path + key.substr(source.size())] = without_links(entry);
     all.at(path.find('/') == std::string::npos ? "." : path.substr(0, path.rfind('/'))).stamps.clear();
     return all;
   }
@@ -117,15 +140,17 @@ class RestoreRounds {
     if (paths.empty()) return;
     const std::string path = paths[random_() % paths.size()];
     SCOPED_TRACE(path);
-    const auto mismatches_with = [&](const Moment& moment) {
+    const std::string source = source_of(goal, before, path, /*is_last=*/true);
+    if (!goal.manifest.contains(source) && !before.manifest.contains(path)) return;
+    const auto mismatches_with = [&](const Moment& moment, const std::string& from) {
       const Manifest found = manifest_of(site_.root);
-      return mismatches(grafted(found, found, path), grafted(before.manifest, moment.manifest, path));
+      return mismatches(grafted(found, path, found, path), grafted(before.manifest, path, moment.manifest, from));
     };
-    if (goal.manifest.contains(path)) interrupt(goal, path);
+    if (goal.manifest.contains(source)) interrupt(goal, path);
     site_.restore(goal.snapshot, path);
-    EXPECT_EQ(mismatches_with(goal), "");
+    EXPECT_EQ(mismatches_with(goal, source), "");
     site_.restore(before.snapshot, path);
-    EXPECT_EQ(mismatches_with(before), "");
+    EXPECT_EQ(mismatches_with(before, path), "");
   }
 
   void check_whole(const Moment& goal) {

@@ -39,6 +39,16 @@ struct RestoreSite {
     return report.undo ? restore(*report.undo, path) : dht::RestoreReport();
   }
 
+  // Why the restore is refused. Checks that this has changed nothing.
+  std::string refusal(const voldfs::Snapshot& snapshot, const std::string& path = "/") {
+    const Manifest before = manifest_of(root);
+    const auto snapshots = servers.site().list().snapshots;
+    const auto result = try_restore(snapshot, {.path = path});
+    EXPECT_EQ(mismatches(manifest_of(root), before), "");
+    EXPECT_EQ(servers.site().list().snapshots, snapshots);
+    return result ? "no refusal" : result.error();
+  }
+
   std::vector<dht::Difference> diff(const voldfs::Snapshot& older, const voldfs::Snapshot& newer) {
     return or_throw(dht::diff_snapshots(*servers.site().connect(), older, newer));
   }

@@ -1,9 +1,10 @@
 #include <atomic>
 #include <csignal>
 #include <ctime>
-#include <mutex>
+#include <optional>
 
 #include "brick/base/config/snapshot_schedule.h"
+#include "brick/base/mutex.h"
 #include "brick/base/text/user_text.h"
 #include "dht/restore/diff.h"
 #include "dht/restore/restore.h"
@@ -12,6 +13,7 @@
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/volume_change.h"
 #include "tools/ctl/cluster/client/volume_secrets.h"
+#include "tools/ctl/cluster/settings/quota_verbs.h"
 #include "tools/ctl/cluster/snapshots/catalog.h"
 #include "tools/ctl/cluster/snapshots/snapshot_verbs.h"
 #include "tools/ctl/progress.h"
@@ -97,51 +99,131 @@ Report report_of_restore(const VolumeSnapshots& from, const std::string& path, c
                 {{"snapshot", from.json_of(from.chosen[0])},
                  {"volume_id", from.volume->map.volume.uuid()},
                  {"path", escape_invalid_utf8(path)},
+                 {"changed", !done.preview.is_equal},
                  {"undo", done.undo ? from.json_of(*done.undo) : Json()},
                  {"names_restored", done.names_restored},
                  {"names_removed", done.names_removed},
                  {"files_revived", done.files_revived},
                  {"copied_bytes", done.copied_bytes},
-                 {"ended_quotas", done.ended_quotas}}};
-  if (!done.undo) {
-    report.text += ": nothing differed\n";
+                 {"ended_quotas", Json::array()},
+                 {"restored_quotas", Json::array()}}};
+  if (done.preview.is_equal) {
+    report.text += done.missing_quotas.empty() ? ": nothing differed\n" : ": only quotas differed\n";
     return report;
   }
   report.text += fmt::format("\nNames brought back: {}. Names removed: {}. Data copied: {}.\n", done.names_restored,
                              done.names_removed, bytes_text(done.copied_bytes));
-  report.note = fmt::format("To undo it: voldctl snapshot restore {}@{}{}\nThat snapshot stays until you delete it.",
-                            from.name(), done.undo->name, path == "/" ? "" : " " + quoted_for_shell(path));
-  if (done.is_path_new)
-    add_note(report, fmt::format("{} was removed, because snapshot {} does not have it.", quote_for_message(path),
+  const std::string& resolved = done.preview.path;
+  if (done.undo) {
+    report.note = fmt::format("To undo it: voldctl snapshot restore {}@{}{}\nThat snapshot stays until you delete it.",
+                              from.name(), done.undo->name, resolved == "/" ? "" : " " + quoted_for_shell(resolved));
+  } else {
+    report.note = "No snapshot of the previous state was kept, to save space.";
+  }
+  if (done.preview.is_path_new)
+    add_note(report, fmt::format("{} was removed, because snapshot {} does not have it.", quote_for_message(resolved),
                                  from.chosen[0].name));
-  for (const std::string& each : done.ended_quotas)
-    add_note(report, "The quota of " + quote_for_message(each) + " has ended with its directory. Set the limit again.");
+  for (const std::string& each : done.ended_quotas) {
+    report.json["ended_quotas"].push_back(escape_invalid_utf8(each));
+    add_note(report, "The quota of " + quote_for_message(each) + " has ended with its directory.");
+  }
   return report;
 }
 
-Explained<Report> run_restore(const Place& place, dht::Volume& volume, const VolumeSnapshots& from,
-                              const std::string& path) {
-  std::mutex mutex;
-  dht::RestoreProgress latest;  // guarded by mutex
-  const Progress progress(place.quiet(), [&] {
-    const std::lock_guard lock(mutex);
-    if (latest.phase == dht::RestorePhase::kComparing)
-      return fmt::format("snapshot restore: compared {} of {}", latest.done, latest.total);
-    return fmt::format("snapshot restore: step {} of {}, {} copied", latest.done, latest.total,
-                       bytes_text(latest.copied_bytes));
-  });
-  const NotedInterrupt interrupt;
-  const auto goes_on = [&](const dht::RestoreProgress& now) {
-    const std::lock_guard lock(mutex);
-    latest = now;
-    return !interrupt.has_come();
-  };
-  const auto done = dht::restore_snapshot(
-      volume, from.chosen[0], {.path = path, .undo_name = unused_undo_name(from.found.list), .progress = goes_on});
-  if (done) return report_of_restore(from, path, *done);
-  if (interrupt.has_come()) return Report{"", {{"error", done.error()}}, done.error(), kExitInterrupted};
-  return explain(done.error());
+// Returns the version of the map that has the quota.
+Explained<uint64_t> set_missing_quota(const Place& place, const std::string& volume, const dht::MissingQuota& quota) {
+  if (escape_invalid_utf8(quota.path) != quota.path) return explain("Its path is not UTF-8.");
+  uint64_t map_version = 0;
+  for (const auto& [action, limit] : {std::pair(mgmt::QuotaAction::kLimitUsage, quota.bytes),
+                                      std::pair(mgmt::QuotaAction::kLimitObjects, quota.objects)}) {
+    if (limit.hard == 0) continue;
+    mgmt::Request request;
+    request.action = OpenEnum<mgmt::QuotaAction>(action), request.path = quota.path, request.limit = limit.hard;
+    if (limit.soft_percent != 0) request.percent = uint64_t{limit.soft_percent};
+    const auto result = change_volume(place, kRequestOp<mgmt::ChangeQuota>, volume, std::move(request));
+    if (!result) return explain(result.error());
+    map_version = result->value("map_version", map_version);
+  }
+  return map_version;
 }
+
+// The files are back in any case, so a failure makes the report partial.
+void set_missing_quotas(const Place& place, const std::string& volume, const std::vector<dht::MissingQuota>& quotas,
+                        Report& report) {
+  uint64_t map_version = 0;
+  for (const dht::MissingQuota& quota : quotas) {
+    const auto set = set_missing_quota(place, volume, quota);
+    report.json[set ? "restored_quotas" : "ended_quotas"].push_back(escape_invalid_utf8(quota.path));
+    if (set) {
+      map_version = *set;
+      continue;
+    }
+    add_note(report,
+             fmt::format("The quota of {} could not be set. {} Run the restore again, or set the limit yourself.",
+                         quote_for_message(quota.path), set.error()));
+    report.exit_code = kExitPartial;
+  }
+  if (map_version == 0) return;
+  report.text += fmt::format("Quotas set again: {}.\n", report.json["restored_quotas"].size());
+  if (const auto asked = await_quota_change(place, volume, map_version, report); !asked) {
+    add_note(report, "It is not known whether the bricks enforce the quotas yet. " + asked.error());
+    report.exit_code = kExitPartial;
+  }
+}
+
+std::string question_of_restore(const VolumeSnapshots& from, const dht::RestorePreview& preview) {
+  const Snapshot& snapshot = from.chosen[0];
+  const std::string what = preview.path == "/" ? "all" : quote_for_message(preview.path);
+  std::string text =
+      preview.is_path_new
+          ? fmt::format("This REMOVES {} of volume {}, because snapshot {} does not have it.", what, from.name(),
+                        snapshot.name)
+          : fmt::format("This takes {} of volume {} back to {} UTC.", what, from.name(), time_text(snapshot.created_s));
+  const auto add = [&](const char* heading, uint64_t count, const std::vector<std::string>& paths) {
+    text += fmt::format(" {}: {}", heading, count);
+    for (size_t i = 0; i < paths.size(); ++i) text += (i == 0 ? " (" : ", ") + quote_for_message(paths[i]);
+    text += paths.empty() ? "." : count > paths.size() ? ", ...)." : ").";
+  };
+  add("Names to bring back", preview.names_restored, preview.some_restored);
+  add("Names to remove", preview.names_removed, preview.some_removed);
+  add("Changes of data or attributes to take back", preview.objects_reverted, preview.some_reverted);
+  return text + (preview.keeps_undo ? " The present state is kept as a snapshot." : " This CANNOT be undone.") +
+         " Do you want to continue?";
+}
+
+// Shows the progress of one pass of a restore, and lets Ctrl-C end it.
+class WatchedRestore {
+ public:
+  explicit WatchedRestore(const Place& place) : progress_(place.quiet(), [this] { return describe(); }) {}
+
+  dht::RestoreOptions watching(dht::RestoreOptions options) {
+    options.progress = [this](const dht::RestoreProgress& now) {
+      const MutexLock lock(mutex_);
+      latest_ = now;
+      return !interrupt_.has_come();
+    };
+    return options;
+  }
+
+  Explained<Report> failure(const std::string& why) const {
+    if (interrupt_.has_come()) return Report{"", {{"error", why}}, why, kExitInterrupted};
+    return explain(why);
+  }
+
+ private:
+  std::string describe() {
+    const MutexLock lock(mutex_);
+    if (latest_.phase == dht::RestorePhase::kComparing)
+      return fmt::format("snapshot restore: compared {} of {}", latest_.done, latest_.total);
+    return fmt::format("snapshot restore: step {} of {}, {} copied", latest_.done, latest_.total,
+                       bytes_text(latest_.copied_bytes));
+  }
+
+  Mutex<LockLevel::kLeaf> mutex_;
+  dht::RestoreProgress latest_ GUARDED_BY(mutex_);
+  const NotedInterrupt interrupt_;
+  const Progress progress_;
+};
 
 }  // namespace
 
@@ -180,12 +262,24 @@ Explained<Report> restore_from_snapshot(const Place& place, const VerbLine& line
   const VolumeSnapshots& from = catalog->volumes[0];
   const auto volume = catalog->check_complete().and_then([&] { return open_to_read_chosen(from); });
   if (!volume) return explain(volume.error());
-  const std::string question = fmt::format(
-      "This takes {} of volume {} back to {} UTC, and removes what was made there since. The present state is kept as "
-      "a snapshot. Stop the programs that write there first. Do you want to continue?",
-      path == "/" ? "all" : quote_for_message(path), from.name(), time_text(from.chosen[0].created_s));
-  if (!confirm(place, question)) return declined("snapshot restore");
-  return run_restore(place, **volume, from, path);
+  dht::RestoreOptions options{
+      .path = path, .undo_name = unused_undo_name(from.found.list), .keeps_undo = !line.has("--no-undo")};
+  std::optional<WatchedRestore> watch;
+  // The question may wait for hours, so the restore looks again afterwards.
+  if (!place.script) {
+    const auto preview = dht::preview_restore(**volume, from.chosen[0], watch.emplace(place).watching(options));
+    if (!preview) return watch->failure(preview.error());
+    watch.reset();
+    if (!preview->is_equal && !confirm(place, question_of_restore(from, *preview))) return declined("snapshot restore");
+    options.agreed = *preview;
+    options.undo_name = unused_undo_name(from.found.list);
+  }
+  const auto done = dht::restore_snapshot(**volume, from.chosen[0], watch.emplace(place).watching(options));
+  if (!done) return watch->failure(done.error());
+  watch.reset();
+  Report report = report_of_restore(from, path, *done);
+  set_missing_quotas(place, from.name(), done->missing_quotas, report);
+  return report;
 }
 
 }  // namespace voldfs::ctl

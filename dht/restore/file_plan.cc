@@ -1,0 +1,125 @@
+// Compares the trees, and decides how each regular file gets its data back.
+
+#include <algorithm>
+#include <set>
+
+#include "dht/restore/restore_job.h"
+
+namespace voldfs::dht {
+namespace {
+
+Result<void> find_rewritten_files(RestoreJob& job) {
+  job.files.rewritten.clear();
+  for (const Id& id : job.match.modified) {
+    SnapshotObject was = job.trees.older.at(id), is = job.trees.newer.at(job.match.twins.at(id));
+    if (was.type != wire::ObjectType::kFile) continue;
+    const bool grows = was.attr.size > is.attr.size;
+    was.attr.size = is.attr.size = std::min(was.attr.size, is.attr.size);
+    const auto bytes = job.pair.differing_bytes(was, is, UINT64_MAX, job.steps);
+    if (!bytes) return fail(bytes.error());
+    if (grows || *bytes != 0) job.files.rewritten.emplace(id, *bytes);
+  }
+  return {};
+}
+
+Result<void> compare_trees(RestoreJob& job, Result<ChangedTrees> trees) {
+  auto match = trees ? match_trees(job.pair, *trees, job.steps) : fail(trees.error());
+  if (!match) return fail(match.error());
+  job.trees = std::move(*trees), job.match = std::move(*match);
+  return find_rewritten_files(job);
+}
+
+// A file loses all of its names while it is rewritten, but the changes of the volume need only have one of them.
+Result<void> compare_volume(RestoreJob& job) {
+  if (auto compared = compare_trees(job, changes_of_volume(job.pair, job.steps)); !compared) return compared;
+  const auto lacks_names = [&](const auto& file) {
+    return job.trees.newer.has_other_names(job.match.twins.at(file.first));
+  };
+  if (std::ranges::none_of(job.files.rewritten, lacks_names)) return {};
+  const ComparedPath root{"/", "", {}, job.trees.older.at(kRootId), job.trees.newer.at(kRootId)};
+  return compare_trees(job, changes_of_path(job.pair, root, job.steps));
+}
+
+// To give a rewritten file its names back would place it on its brick anew. So it is replaced by a copy.
+void replace_files_on_leaving_bricks(RestoreJob& job) {
+  TreeMatch& match = job.match;
+  std::unordered_set<Id> replaced;
+  for (const auto& [id, bytes] : job.files.rewritten)
+    if (job.is_leaving(job.trees.newer.at(match.twins.at(id)).brick)) replaced.insert(id);
+  if (replaced.empty()) return;
+  const auto add_names = [](std::vector<TreeName>& list, const PartialTree& tree, const std::unordered_set<Id>& ids) {
+    std::erase_if(list, [&](const TreeName& name) { return ids.contains(tree.at(name).id()); });
+    for (const Id& id : ids) std::ranges::copy(tree.names_of(id), std::back_inserter(list));
+  };
+  std::unordered_set<Id> twins;
+  for (const Id& id : replaced) {
+    twins.insert(match.twins.at(id));
+    match.taken.erase(match.twins.at(id));
+    match.twins.erase(id);
+    job.files.rewritten.erase(id);
+  }
+  std::erase_if(match.modified, [&](const Id& id) { return replaced.contains(id); });
+  add_names(match.missing, job.trees.older, replaced);
+  add_names(match.surplus, job.trees.newer, twins);
+}
+
+// For an inode that no brick has described, assume that all kinds of records are still to be made.
+FilePlan::Revivable guess_revivable(SubvolumeId brick, const wire::Attr& attr) {
+  return {brick, {.size = attr.size, .blocks = attr.blocks, .is_changed = 1, .is_renamed = 1}};
+}
+
+Result<void> ask_for_removed_files(RestoreJob& job, SubvolumeId brick, std::span<const Id> ids) {
+  const auto reply = job.take_step(
+      brick, {.step = wire::SnapshotStep::kFindRemoved, .snapshot = job.pair.older.snapshot().number}, as_bytes(ids));
+  if (!reply && reply.error().code == EINVAL) {  // release 0.4.0
+    for (const Id& id : ids) job.files.revivable.try_emplace(id, guess_revivable(brick, job.trees.older.at(id).attr));
+    return {};
+  }
+  const auto inodes = reply ? wire::parse_array<wire::RemovedFile>(reply->data) : fail(reply.error());
+  if (!inodes || inodes->size() != ids.size()) return fail(inodes ? Error(EPROTO) : inodes.error());
+  for (size_t i = 0; i < ids.size(); ++i)
+    if ((*inodes)[i].layer != 0) job.files.revivable[ids[i]] = {brick, (*inodes)[i]};
+  return {};
+}
+
+Explained<void> find_revivable_files(RestoreJob& job) {
+  std::map<SubvolumeId, std::vector<Id>> to_ask;
+  for (const Id& id : job.files_without_twin()) {
+    if (const SnapshotObject* live = job.trees.newer.find(id)) {  // the restore itself removes it first
+      if (!job.trees.newer.has_other_names(id) && !job.is_leaving(live->brick))
+        job.files.revivable.emplace(id, guess_revivable(live->brick, live->attr));
+    } else {
+      for (const SubvolumeId brick : bricks_to_revive_at(job, id)) to_ask[brick].push_back(id);
+    }
+  }
+  for (const auto& [brick, ids] : to_ask) {
+    for (std::span<const Id> rest = ids; !rest.empty();) {
+      const auto page = rest.first(std::min<size_t>(rest.size(), wire::kRemovedFilesMax));
+      rest = rest.subspan(page.size());
+      if (auto asked = ask_for_removed_files(job, brick, page); !asked) return job.no_answer_from(brick, asked.error());
+      if (auto going = job.steps.advance(0); !going) return explain(job.pair.describe(going.error()));
+    }
+  }
+  return {};
+}
+
+}  // namespace
+
+// A rebalance may have moved the file before its removal.
+std::vector<SubvolumeId> bricks_to_revive_at(const RestoreJob& job, const Id& file) {
+  std::set<SubvolumeId> bricks;
+  if (const auto changed = job.pair.changed.find(file); changed != job.pair.changed.end())
+    bricks.insert(changed->second.begin(), changed->second.end());
+  if (const SnapshotObject* live = job.trees.newer.find(file)) bricks.insert(live->brick);
+  std::erase_if(bricks, [&](SubvolumeId brick) { return job.is_leaving(brick); });
+  return {bricks.begin(), bricks.end()};
+}
+
+Explained<void> plan_restore(RestoreJob& job, const std::optional<ComparedPath>& path) {
+  const auto compared = path ? compare_trees(job, changes_of_path(job.pair, *path, job.steps)) : compare_volume(job);
+  if (!compared) return explain(job.pair.describe(compared.error()));
+  replace_files_on_leaving_bricks(job);
+  return find_revivable_files(job);
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,150 @@
+// What a restore means for quotas (docs/design/quotas.md).
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "brick/wire/message.h"
+#include "brick/wire/quota.h"
+#include "dht/components.h"
+#include "dht/restore/restore_job.h"
+
+namespace voldfs::dht {
+namespace {
+
+using wire::QuotaUsage;
+
+// The live directories whose quotas count something, the outermost first. None stands for all quotas above the path.
+using QuotaChain = std::vector<Id>;
+
+QuotaUsage quota_usage_of(const SnapshotObject& object, bool counts_holes) {
+  constexpr uint64_t kHoleUnit = uint64_t{1} << 20;
+  if (object.is_directory()) return QuotaUsage::of_directories(1);
+  const uint64_t size = object.type == wire::ObjectType::kFile ? object.attr.size : 0;
+  const uint64_t holes = counts_holes ? 0 : size - std::min(size, object.attr.blocks * S_BLKSIZE);
+  return QuotaUsage::of_file(size - holes / kHoleUnit * kHoleUnit);
+}
+
+// By how much the usage of each quota grows. What both trees lack is the same in both, and so cancels out. One thread.
+class QuotaGrowth {
+ public:
+  QuotaGrowth(const RestoreJob& job, const QuotaTable& table) : job_(job), counts_holes_(!table.nests) {
+    for (const Quota& quota : table.limits) limited_.insert(quota.directory);
+  }
+
+  std::unordered_map<Id, QuotaUsage> find() && {
+    const auto before = count(job_.trees.newer, /*is_older=*/false), after = count(job_.trees.older, /*is_older=*/true);
+    // The changes of a volume do not list what a directory takes along. It crosses a border as it would with mv(1).
+    for (const auto& [id, twin] : job_.match.twins) {
+      if (!job_.trees.is_whole_volume() || !after.contains(id)) continue;
+      const QuotaChain &from = before.at(twin), &to = after.at(id);
+      for (const Id& quota : from)
+        if (std::ranges::count(to, quota) == 0) growth_.erase(quota);
+    }
+    return std::move(growth_);
+  }
+
+ private:
+  // Returns the chain of each directory.
+  std::unordered_map<Id, QuotaChain> count(const PartialTree& tree, bool is_older) {
+    std::unordered_map<Id, QuotaChain> chains{{Id{}, {Id{}}}};
+    std::unordered_set<Id> counted;
+    for (const TreeName& name : tree.top_down()) {
+      const SnapshotObject& object = tree.at(name);
+      if (!counted.insert(object.id()).second) continue;
+      QuotaChain chain = chains.at(name.dir);
+      const QuotaUsage usage = quota_usage_of(object, counts_holes_);
+      for (const Id& quota : chain) growth_[quota] += is_older ? usage : QuotaUsage() - usage;
+      if (!object.is_directory()) continue;
+      const auto twin = job_.match.twins.find(object.id());
+      const Id live = !is_older ? object.id() : twin != job_.match.twins.end() ? twin->second : Id{};
+      if (limited_.contains(live)) chain.push_back(live);
+      chains.emplace(object.id(), std::move(chain));
+    }
+    return chains;
+  }
+
+  const RestoreJob& job_;
+  const bool counts_holes_;
+  std::unordered_set<Id> limited_;
+  std::unordered_map<Id, QuotaUsage> growth_;
+};
+
+Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const QuotaUsage& growth) {
+  const auto blocks = static_cast<int64_t>(growth.blocks), objects = static_cast<int64_t>(growth.objects());
+  if ((blocks <= 0 && objects <= 0) || (quota.is_none() && job.trees.is_whole_volume())) return {};
+  const auto dir = job.live_directory(quota);
+  if (!dir) return explain(job.pair.describe(dir.error()));
+  const SubvolumeId home = (*dir)->record().home;
+  const wire::QuotaBody body{.query = wire::QuotaQuery::kSpace, .id = (*dir)->id()};
+  const auto reply = job.volume.components().rpc.call(home, wire::Request(wire::Op::kQuota, body), kAsRoot);
+  const auto space = reply ? reply->body<wire::QuotaSpace>() : fail(reply.error());
+  if (!space) return job.no_answer_from(home, space.error());
+
+  // Within the path, each quota is checked by itself, because one around it may gain space elsewhere.
+  const auto excess = [&](int64_t more, uint64_t limit, uint64_t used, uint64_t available) -> uint64_t {
+    if (!quota.is_none()) available = limit == 0 ? UINT64_MAX : limit - std::min(limit, used);
+    return more > 0 && static_cast<uint64_t>(more) > available ? more - available : 0;
+  };
+  const uint64_t excess_blocks = excess(blocks, space->blocks, space->blocks_used, space->blocks_available);
+  const uint64_t excess_objects = excess(objects, space->objects, space->objects_used, space->objects_available);
+  if (excess_blocks == 0 && excess_objects == 0) return {};
+  return explain(fmt::format(
+      "The restore would exceed {} by {}. Raise the limit, or restore a smaller path.",
+      quota.is_none() ? "a quota above " + job.report.preview.path : "the quota of " + job.trees.newer.path_of(quota),
+      excess_blocks != 0 ? fmt::format("{} KiB", excess_blocks * (wire::kQuotaBlock >> 10))
+                         : fmt::format("{} files and directories", excess_objects)));
+}
+
+// The limits that its brick has recorded with the directory's state.
+Result<std::optional<Quota>> recorded_quota(const SnapshotReader& reader, const SnapshotObject& dir) {
+  if (dir.attr.flags & wire::kAttrNoXattrs) return std::nullopt;
+  const auto reply = reader.ask(dir.brick, {.query = wire::SnapshotQuery::kStat, .object = dir.ref}, {}, kAsRoot);
+  const auto xattrs = reply ? wire::parse_xattrs(reply->data) : fail(reply.error());
+  if (!xattrs) return fail(xattrs.error());
+  for (wire::XattrView each : *xattrs) {
+    if (each.name != wire::kXattrQuotaLimits) continue;
+    const auto limits = wire::take_value<wire::QuotaLimits>(each.value);
+    if (!limits) return fail(limits.error());
+    return Quota{.directory = dir.id(),
+                 .bytes = {limits->bytes, limits->bytes_soft_percent},
+                 .objects = {limits->objects, limits->objects_soft_percent}};
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+Explained<void> check_restore_quotas(const RestoreJob& job) {
+  const auto map = job.volume.map();
+  if (map->quotas.limits.empty()) return {};
+  for (const auto& [quota, growth] : QuotaGrowth(job, map->quotas).find())
+    if (auto fits = check_quota_growth(job, quota, growth); !fits) return fits;
+  return {};
+}
+
+Result<void> report_quota_changes(const RestoreJob& job) {
+  const auto map = job.volume.map();
+  if (!map->quotas.enabled) return {};
+  std::unordered_map<Id, Quota> present;
+  for (const Quota& quota : map->quotas.limits) {
+    present.emplace(quota.directory, quota);
+    if (job.trees.newer.find(quota.directory) && !job.match.taken.contains(quota.directory))
+      job.report.ended_quotas.push_back(job.trees.newer.path_of(quota.directory));
+  }
+  for (const TreeName& name : job.trees.older.top_down()) {
+    const SnapshotObject& dir = job.trees.older.at(name);
+    const auto twin = job.match.twins.find(dir.id());
+    const bool is_settled =
+        twin != job.match.twins.end() && (twin->second == dir.id() || present.contains(twin->second));
+    if (!dir.is_directory() || is_settled) continue;
+    const auto found = present.contains(dir.id()) ? present.at(dir.id()) : recorded_quota(job.pair.older, dir);
+    if (!found) return fail(found.error());
+    if (const std::optional<Quota>& quota = *found)
+      job.report.missing_quotas.push_back({job.trees.older.path_of(name), quota->bytes, quota->objects});
+  }
+  return {};
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,130 @@
+// Compares what a restore needs with what the bricks' file systems have.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+
+#include "dht/restore/room_estimate.h"
+
+namespace voldfs::dht {
+namespace {
+
+using TrimRequests = std::unordered_map<Id, wire::TrimRequest>;
+
+constexpr int64_t kMibBytes = int64_t{1} << 20;
+// A brick refuses a user's change that needs a record with less than this (brick/server/ops/keeping_rules.cc).
+constexpr DiskRoom kRecordFloor{kMibBytes, 64};
+constexpr DiskRoom kRoomOfOneStep{4 * kDiskBlockBytes, 4};  // that is freed again
+
+// A file system, which bricks may share.
+struct RestoreDisk {
+  SubvolumeId brick = 0;
+  wire::StatfsReply space{};
+  bool takes_files = false;
+  BrickNeeds needs{};
+
+  void add(const BrickNeeds& more) {
+    needs.room += more.room, needs.trimmed += more.trimmed;
+    needs.transient_bytes = std::max(needs.transient_bytes, more.transient_bytes);
+    needs.has_data = needs.has_data || more.has_data;
+    needs.trimmable.insert(needs.trimmable.end(), more.trimmable.begin(), more.trimmable.end());
+    needs.movable.insert(needs.movable.end(), more.movable.begin(), more.movable.end());
+  }
+
+  // Data stops at brick.min-free, and records at half of it.
+  DiskRoom available(bool for_data) const {
+    const uint64_t percent = space.reserve_blocks / std::max<uint64_t>(space.blocks / 100, 1);
+    const auto reserved_bytes = static_cast<int64_t>(space.reserve_blocks * space.block_size);
+    const auto reserved_inodes = static_cast<int64_t>(space.files / 100 * percent);
+    const DiskRoom floor{
+        for_data ? reserved_bytes + kRecordFloor.bytes : std::max(reserved_bytes / 2, kRecordFloor.bytes),
+        std::max(for_data ? reserved_inodes : reserved_inodes / 2, kRecordFloor.inodes)};
+    // btrfs has no fixed number of inodes.
+    const uint64_t inodes = space.files == 0 ? INT32_MAX : std::min<uint64_t>(space.files_free, INT32_MAX);
+    const DiskRoom above =
+        DiskRoom{static_cast<int64_t>(space.blocks_available * space.block_size), static_cast<int64_t>(inodes)} - floor;
+    return {std::max<int64_t>(above.bytes, 0), std::max<int64_t>(above.inodes, 0)};
+  }
+  DiskRoom needed() const { return needs.room + kRoomOfOneStep + DiskRoom{needs.transient_bytes, 0}; }
+  int64_t bytes_for_copies() const { return takes_files ? available(/*for_data=*/true).bytes - needed().bytes : 0; }
+};
+
+Explained<std::map<Id, RestoreDisk>> disks_with(const RestoreJob& job, RestoreNeeds& needs) {
+  std::map<Id, RestoreDisk> disks;
+  for (const SubvolumeId brick : job.pair.newer.bricks()) {
+    const auto space = job.space_of(brick);
+    if (!space) return job.no_answer_from(brick, space.error());
+    RestoreDisk& disk = disks.try_emplace(space->file_system, RestoreDisk{brick, *space}).first->second;
+    disk.takes_files = disk.takes_files || !job.is_leaving(brick);
+    disk.add(needs.bricks[brick]);
+  }
+  return disks;
+}
+
+// Trims if the restore would otherwise take more than half of what is left.
+void trim_if_short(const RestoreJob& job, RestoreDisk& disk, int64_t copied_bytes, TrimRequests& requests) {
+  const DiskRoom available = disk.available(disk.needs.has_data);
+  if (disk.needed().bytes + copied_bytes <= available.bytes / 2 && disk.needed().inodes <= available.inodes / 2) return;
+  for (const Id& id : disk.needs.trimmable) requests[id].layer = job.files.revivable.at(id).inode.layer;
+  disk.needs.room = disk.needs.room - disk.needs.trimmed;
+
+  // A handle that moves trades an inode for a block.
+  const DiskRoom needed = disk.needed();
+  const int64_t affordable = (available.bytes - needed.bytes - copied_bytes) / 2 / kDiskBlockBytes;
+  const int64_t wanted =
+      std::max(needed.inodes - available.inodes, std::min(needed.inodes - available.inodes / 2, affordable));
+  const int64_t moved = std::clamp<int64_t>(wanted, 0, std::ssize(disk.needs.movable));
+  for (const Id& id : std::span(disk.needs.movable).first(moved)) requests[id].dir = job.trees.older.at(id).dir;
+  disk.needs.room += DiskRoom{kDiskBlockBytes - kRoomOfInode.bytes, -1} * moved;
+}
+
+tl::unexpected<std::string> too_few_bytes(const std::string& where, int64_t needed, int64_t available) {
+  return explain(fmt::format("The restore needs {} MiB on {}, which has {} MiB free.",
+                             (needed + kMibBytes - 1) / kMibBytes, where, available / kMibBytes));
+}
+
+Explained<void> check_disk(const RestoreJob& job, const RestoreDisk& disk) {
+  const DiskRoom needed = disk.needed(), available = disk.available(disk.needs.has_data);
+  if (needed.bytes > available.bytes && disk.needs.room.bytes + disk.needs.transient_bytes > 0)
+    return too_few_bytes(job.brick_in_words(disk.brick), needed.bytes, available.bytes);
+  if (needed.inodes > available.inodes && disk.needs.room.inodes > 0)
+    return explain(fmt::format("The restore needs {} inodes on {}, which has {} free.", needed.inodes,
+                               job.brick_in_words(disk.brick), available.inodes));
+  return {};
+}
+
+// Gives each copy, the largest first, to the disk with the most space.
+Explained<void> check_copies(const std::map<Id, RestoreDisk>& disks, std::vector<int64_t> copies) {
+  std::vector<int64_t> spare;
+  int64_t all_spare = 0, all_copied = 0;
+  for (const auto& [id, disk] : disks) all_spare += spare.emplace_back(std::max<int64_t>(disk.bytes_for_copies(), 0));
+  for (int64_t& bytes : copies) all_copied += bytes = (bytes + kDiskBlockBytes - 1) / kDiskBlockBytes * kDiskBlockBytes;
+  if (all_copied > all_spare) return too_few_bytes("the volume", all_copied, all_spare);
+  std::ranges::sort(copies, std::greater());
+  for (const int64_t bytes : copies) {
+    int64_t& most = *std::ranges::max_element(spare);
+    if (bytes > most) return too_few_bytes("the emptiest brick", bytes, most);
+    most -= bytes;
+  }
+  return {};
+}
+
+}  // namespace
+
+Explained<TrimRequests> check_restore_room(const RestoreJob& job, const SnapshotPair* recent) {
+  auto needs = estimate_needs(job, recent);
+  if (!needs) return explain(job.pair.describe(needs.error()));
+  auto disks = disks_with(job, *needs);
+  if (!disks) return explain(disks.error());
+  int64_t copied_bytes = 0;
+  for (const int64_t bytes : needs->copies) copied_bytes += bytes;
+  TrimRequests requests;
+  for (auto& [id, disk] : *disks) {
+    trim_if_short(job, disk, copied_bytes / std::ssize(*disks), requests);
+    if (auto fits = check_disk(job, disk); !fits) return explain(fits.error());
+  }
+  return check_copies(*disks, std::move(needs->copies)).map([&] { return std::move(requests); });
+}
+
+}  // namespace voldfs::dht

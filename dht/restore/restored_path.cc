@@ -1,0 +1,142 @@
+#include "dht/restore/restored_path.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <vector>
+
+#include "brick/base/text/user_text.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr int kFollowedLinksMax = 40;  // as in Linux
+
+std::deque<std::string> names_in_path(const std::string& path) {
+  std::deque<std::string> names;
+  for (const std::filesystem::path& name : std::filesystem::path(path).relative_path())
+    if (!name.empty() && name != ".") names.push_back(name.native());
+  return names;
+}
+
+bool is_symlink(const MaybeObject& object) { return object && object->type == wire::ObjectType::kSymlink; }
+
+class PathWalk {
+ public:
+  PathWalk(const SnapshotPair& pair, RestoredPath path) : pair_(pair), rest_(std::move(path)) {}
+
+  Explained<std::optional<ComparedPath>> run() {
+    const auto root = whole_or_none(pair_.newer.directory(kRootId, kAsRoot));
+    if (!root) return explain(pair_.describe(root.error()));
+    auto going = enter({.newer = *root});
+    while (going) {
+      if (rest_.names.empty()) {  // a link has led to a directory that is on the way
+        if (way_.size() == 1) return std::nullopt;
+        rest_.names.push_back(way_.back().name);
+        way_.pop_back();
+      }
+      const std::string name = std::move(rest_.names.front());
+      rest_.names.pop_front();
+      if (name == "..") {
+        way_.pop_back();
+        if (way_.empty()) return explain("A symbolic link in the path leads out of the volume.");
+        continue;
+      }
+      const auto step = look_up(name);
+      if (!step) return explain(pair_.describe(step.error()));
+      if (is_symlink(step->newer) && (!rest_.names.empty() || rest_.is_directory)) going = follow(*step);
+      else if (rest_.names.empty()) return finish(*step);
+      else going = enter(*step);
+    }
+    return explain(going.error());
+  }
+
+ private:
+  struct Directory {
+    std::string path{}, name{};
+    SnapshotObject newer{};
+    MaybeObject older{};
+  };
+
+  Result<ComparedPath> look_up(const std::string& name) const {
+    const Directory& dir = way_.back();
+    const auto was = dir.older ? whole_or_none(pair_.older.lookup(*dir.older, name, kAsRoot)) : MaybeObject();
+    const auto is = was ? whole_or_none(pair_.newer.lookup(dir.newer, name, kAsRoot)) : was;
+    if (!is) return fail(is.error());
+    return ComparedPath{dir.path + "/" + name, name, dir.newer.id(), *was, *is};
+  }
+
+  tl::unexpected<std::string> nowhere(const std::string& path) const {
+    return explain(fmt::format("Neither snapshot {} nor the volume has {}. A path begins at the root of the volume.",
+                               pair_.older.snapshot().name, path));
+  }
+
+  // As in .snaps, a directory that has been renamed is still itself, and a new one stands for the one that had its
+  // name.
+  Explained<void> enter(const ComparedPath& step) {
+    if (!step.older && !step.newer) return nowhere(step.path);
+    if (!step.newer || !step.newer->is_directory())
+      return explain(fmt::format("The volume has no directory {} now. Make it first, or restore it.", step.path));
+    auto same = whole_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
+    if (!same) return explain(pair_.describe(same.error()));
+    if (!*same && step.older && step.older->is_directory()) same = step.older;
+    way_.push_back({step.path, step.last_name, *step.newer, *same});
+    return {};
+  }
+
+  Explained<void> follow(const ComparedPath& link) {
+    const auto target_of = [](const SnapshotReader& reader, const MaybeObject& object) {
+      return object && is_symlink(object) ? reader.readlink(*object, kAsRoot) : std::string();
+    };
+    const auto target = target_of(pair_.newer, link.newer);
+    const auto former = target ? target_of(pair_.older, link.older) : target;
+    if (!former) return explain(pair_.describe(former.error()));
+    const auto refuse = [&](const char* why) {
+      return explain(fmt::format("{} is a symbolic link to {}, {}. Give a path without that link.", link.path,
+                                 quote_for_message(*target), why));
+    };
+    if (target->starts_with('/')) return refuse("which depends on where the volume is mounted");
+    if (link.older && *former != *target) return refuse("but led elsewhere in the snapshot");
+    if (++links_ > kFollowedLinksMax) return refuse("and the path has too many links");
+    const std::deque<std::string> names = names_in_path(*target);
+    rest_.names.insert(rest_.names.begin(), names.begin(), names.end());
+    return {};
+  }
+
+  Explained<std::optional<ComparedPath>> finish(ComparedPath step) const {
+    if (!step.older && !step.newer) return nowhere(step.path);
+    if (!step.older && step.newer && step.newer->is_directory()) {
+      const auto renamed = whole_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
+      if (!renamed) return explain(pair_.describe(renamed.error()));
+      step.older = *renamed;
+    }
+    const MaybeObject& named = step.older ? step.older : step.newer;
+    if (rest_.is_directory && named && !named->is_directory())
+      return explain(fmt::format("{} is not a directory{}. Give the path without the last slash.", step.path,
+                                 step.older ? " in the snapshot" : ""));
+    return step;
+  }
+
+  const SnapshotPair& pair_;
+  RestoredPath rest_;
+  std::vector<Directory> way_;  // from the root
+  int links_ = 0;
+};
+
+}  // namespace
+
+Explained<RestoredPath> RestoredPath::parse(const std::string& path) {
+  if (path.empty()) return explain("The path is empty. The whole volume is \"/\".");
+  RestoredPath parsed{names_in_path(path), path.ends_with('/') || path.ends_with("/.")};
+  for (const std::string& name : parsed.names)
+    if (!wire::check_name(name))
+      return explain(fmt::format("A path cannot have the name {}.", quote_for_message(name)));
+  return parsed;
+}
+
+Explained<std::optional<ComparedPath>> RestoredPath::find(const SnapshotPair& pair) const {
+  return PathWalk(pair, *this).run();
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,253 @@
+#include "dht/restore/room_estimate.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <set>
+
+namespace voldfs::dht {
+namespace {
+
+using Ranges = std::vector<wire::Range>;
+
+// A directory, or the record of an inode's state, which is too long to lie within a symbolic link's inode.
+constexpr DiskRoom kRoomWithBlock = {kRoomOfInode.bytes + kDiskBlockBytes, 1};
+constexpr DiskRoom kRoomOfEntry{128, 0};
+// After this many bytes in a row, a brick copies old data ahead of the writer, up to the end of the span.
+constexpr uint64_t kSequentialBytes = 8 * kComparedBytes, kCopiedAheadBytes = 64 * kComparedBytes;
+
+uint64_t rounded_up(uint64_t bytes, uint64_t unit) { return (bytes + unit - 1) / unit * unit; }
+
+// How much of `range` lies outside of `others`, which ascend.
+uint64_t bytes_outside(wire::Range range, const Ranges& others) {
+  const auto end_of = [](const wire::Range& each) { return each.offset + each.size; };
+  uint64_t bytes = range.size;
+  auto other = std::ranges::upper_bound(others, range.offset, {}, end_of);
+  for (; other != others.end() && other->offset < end_of(range); ++other)
+    bytes -= std::min(end_of(*other), end_of(range)) - std::max(other->offset, range.offset);
+  return bytes;
+}
+
+class NeedsEstimate {
+ public:
+  NeedsEstimate(const RestoreJob& job, const SnapshotPair* recent) : job_(job), recent_(recent) {}
+
+  Result<RestoreNeeds> run() && {
+    std::unordered_set<Id> removed;
+    for (const TreeName& name : match_.surplus)
+      if (auto added = add_removal(name, removed.insert(newer_.at(name).id()).second); !added)
+        return fail(added.error());
+    for (const Id& id : match_.retimed) add_changed_directory(match_.twins.at(id));
+    for (const Id& id : match_.modified)
+      if (auto added = add_change(older_.at(id), newer_.at(match_.twins.at(id))); !added) return fail(added.error());
+    for (const Id& id : job_.files_without_twin())
+      if (auto added = add_file(older_.at(id)); !added) return fail(added.error());
+    std::unordered_map<Id, int64_t> entries;
+    for (const TreeName& name : match_.missing) ++entries[name.dir];
+    for (const TreeName& name : match_.missing) add_name(name, entries[older_.at(name).id()]);
+    share_out();
+    return std::move(needs_);
+  }
+
+ private:
+  // Whether the layer that takes the restore's records has some of this id already.
+  bool is_recorded(const Id& id) const { return recent_ != nullptr && recent_->changed.contains(id); }
+
+  void add_bucket(SubvolumeId brick, const Id& id) {
+    if (!is_recorded(id) && buckets_.emplace(brick, id.bytes[0]).second) needs_.bricks[brick].room += kRoomWithBlock;
+  }
+
+  // Each copy of it records its state, and gets a folder for the records of names.
+  void add_changed_directory(const Id& id) {
+    const Id& live = id.is_none() ? job_.trees.above : id;
+    if (!directories_.insert(live).second || is_recorded(live)) return;
+    const SnapshotObject* dir = newer_.find(live);
+    for (const SubvolumeId brick : bricks_) {
+      if (dir != nullptr && brick != dir->brick && brick != dir->record.backup && !dir->record.set.has(brick)) continue;
+      add_bucket(brick, live);
+      needs_.bricks[brick].room += kRoomWithBlock * 2;
+    }
+  }
+
+  Result<void> add_removal(const TreeName& name, bool is_first_name) {
+    const SnapshotObject& object = newer_.at(name);
+    BrickNeeds& needs = needs_.bricks[object.brick];
+    const bool lives_on = match_.taken.contains(object.id()) || newer_.has_other_names(object.id());
+    add_changed_directory(name.dir);
+    if (!lives_on && is_recorded(object.id())) {
+      const auto then = stat_by_id(recent_->older, object.id(), {object.brick});
+      if (!then) return fail(then.error());
+      if (!*then) {  // no snapshot has it, so it is freed
+        if (is_first_name) needs.room += {-static_cast<int64_t>(object.attr.blocks * S_BLKSIZE), -1};
+        return {};
+      }
+    }
+    add_bucket(object.brick, object.id());
+    needs.room += kRoomOfInode;
+    if (object.is_directory()) add_changed_directory(object.id());
+    else if (is_first_name && (lives_on || object.attr.nlink > 1)) needs.room += kRoomWithBlock + kRoomOfInode;
+    return job_.steps.advance(0);
+  }
+
+  Result<void> add_change(const SnapshotObject& object, const SnapshotObject& twin) {
+    if (twin.is_directory()) {
+      add_changed_directory(twin.id());
+      return {};
+    }
+    BrickNeeds& needs = needs_.bricks[twin.brick];
+    add_bucket(twin.brick, twin.id());
+    if (!is_recorded(twin.id())) needs.room += kRoomWithBlock;
+    if (twin.type != wire::ObjectType::kFile) return {};
+    const auto rewritten = job_.files.rewritten.find(object.id());
+    if (rewritten == job_.files.rewritten.end()) return add_data(object, twin, 0);
+    needs.room += kRoomOfInode;  // its handle, since it leaves its names for a while
+    for (const TreeName& name : newer_.names_of(twin.id())) {
+      add_changed_directory(name.dir);
+      needs.room += kRoomOfInode;
+    }
+    return add_data(object, twin, rewritten->second);
+  }
+
+  Result<void> add_file(const SnapshotObject& file) {
+    const auto revivable = job_.files.revivable.find(file.id());
+    if (revivable == job_.files.revivable.end()) {
+      needs_.copies.push_back(static_cast<int64_t>(std::min(file.attr.blocks * S_BLKSIZE, file.attr.size)));
+      add_new_inode();
+      return {};
+    }
+    const auto& [brick, inode] = revivable->second;
+    BrickNeeds& needs = needs_.bricks[brick];
+    const bool is_in_newest_layer = recent_ != nullptr && inode.layer >= recent_->older.snapshot().number;
+    DiskRoom of_link;  // the state and the handle, in the newest layer
+    if (!is_in_newest_layer || inode.has_state == 0) of_link += kRoomWithBlock;
+    if (!is_in_newest_layer) of_link += kRoomOfInode;
+    add_bucket(brick, file.id());
+    needs.room += of_link + (inode.has_handle != 0 ? DiskRoom() : kRoomOfInode);
+    if (inode.layer != 0 && inode.layer != UINT32_MAX && file.attr.nlink == 1) {
+      needs.trimmable.push_back(file.id());
+      needs.trimmed += inode.is_changed == 0 ? of_link : is_in_newest_layer ? DiskRoom() : kRoomOfInode;
+      if (inode.is_renamed == 0) needs.movable.push_back(file.id());
+    }
+    if (inode.is_changed == 0 && brick == file.brick) return {};
+    SnapshotObject live = file;
+    live.brick = brick, live.attr.size = inode.size, live.attr.blocks = inode.blocks;
+    return add_data(file, live, UINT64_MAX);
+  }
+
+  // For giving the data of `file` to `live`. At most `differing` bytes are overwritten.
+  Result<void> add_data(const SnapshotObject& file, const SnapshotObject& live, uint64_t differing) {
+    const uint64_t common = std::min(file.attr.size, live.attr.size), allocated = live.attr.blocks * S_BLKSIZE;
+    const auto changed_since = [&](const SnapshotPair& pair, const SnapshotObject& then, uint64_t size) {
+      return pair.changed_ranges(then, live.id(), live.brick, size, /*is_live=*/true);
+    };
+    // What has changed since the newest snapshot is not kept a second time.
+    const auto kept = is_recorded(live.id()) ? changed_since(*recent_, live, live.attr.size) : Ranges();
+    const auto written = kept && differing != 0 ? changed_since(job_.pair, file, common) : Ranges();
+    if (!kept || !written) return fail(kept ? written.error() : kept.error());
+    uint64_t overwritten = 0, ahead = 0;
+    for (const wire::Range& range : *written) {
+      if (range.offset >= common) break;
+      const uint64_t end = std::min(range.offset + range.size, common);
+      const uint64_t unkept = bytes_outside({range.offset, end - range.offset}, *kept);
+      overwritten += unkept;
+      if (unkept > kSequentialBytes)
+        ahead += bytes_outside({end, std::min(rounded_up(end, kCopiedAheadBytes), common) - end}, *kept);
+    }
+    overwritten = std::min({overwritten, differing, allocated});
+    const uint64_t cut_from = live.attr.size > common ? common - common % kComparedBytes : common;
+    const uint64_t cut = std::min(bytes_outside({cut_from, live.attr.size - cut_from}, *kept), allocated);
+    const auto copied = static_cast<int64_t>(rounded_up(overwritten + ahead + cut, kDiskBlockBytes));
+    const auto growth = static_cast<int64_t>(file.attr.blocks * S_BLKSIZE) - static_cast<int64_t>(allocated);
+
+    BrickNeeds& needs = needs_.bricks[live.brick];
+    needs.room += {copied + growth, 0};
+    needs.has_data = needs.has_data || copied > 0 || growth > 0;
+    needs.transient_bytes = std::max(needs.transient_bytes, std::min(static_cast<int64_t>(cut), -growth));
+    if (copied == 0) return job_.steps.advance(0);
+    // Pieces in a row share an inode, and those after the first have two folders.
+    const uint64_t files =
+        rounded_up(std::min(overwritten, kSequentialBytes * written->size()), kComparedBytes) / kComparedBytes +
+        rounded_up(copied, kCopiedAheadBytes) / kCopiedAheadBytes;
+    needs.room += kRoomOfInode * static_cast<int64_t>(files);
+    if (live.attr.size > kComparedBytes) needs.room += kRoomWithBlock * 2;
+    return job_.steps.advance(0);
+  }
+
+  void add_new_inode() {
+    shared_ += kRoomOfInode;
+    makes_files_ = true;
+  }
+
+  // `entries`: how many names it gets, if it is a directory.
+  void add_name(const TreeName& name, int64_t entries) {
+    const SnapshotObject& object = older_.at(name);
+    const std::optional<TreeName> place = match_.in_newer(name);
+    if (place) add_changed_directory(place->dir);
+    shared_ += kRoomOfEntry;
+    const auto targets = static_cast<int64_t>(bricks_.size());
+    if (match_.twins.contains(object.id())) {
+      if (!object.is_directory()) shared_ += kRoomOfInode;  // the record of a link or of a rename
+    } else if (object.is_directory()) {
+      // Its home and its backup have a copy, and so has each brick with a name below it. The index has an entry.
+      shared_ += (kRoomWithBlock + kRoomOfInode) * std::min(targets, 2 + entries);
+      makes_directories_ = true;
+      return;
+    } else if (object.type != wire::ObjectType::kFile) {
+      add_new_inode();
+      shared_ += {object.attr.blocks != 0 ? kDiskBlockBytes : 0, 0};
+      return;
+    }
+    // A file stays on its brick. Unless its name hashes to that one, the name needs a stub.
+    const SnapshotObject* dir = place ? newer_.find(place->dir) : nullptr;
+    const Layout* layout = dir != nullptr ? map_->layout(dir->record.epoch) : nullptr;
+    const auto revivable = job_.files.revivable.find(object.id());
+    if (layout == nullptr || revivable == job_.files.revivable.end()) {
+      ++names_by_chance_;
+    } else if (const SubvolumeId authority = layout->place(dir->id(), name.name);
+               authority != revivable->second.brick) {
+      needs_.bricks[authority].room += kRoomOfInode;
+    }
+  }
+
+  // Hashing spreads the new names by the bricks' weights, though not quite evenly.
+  void share_out() {
+    constexpr double kImbalance = 1.1;
+    const std::vector<Target>& targets = map_->newest_layout().targets();
+    double weights = 0;
+    for (const Target& target : targets) weights += target.weight;
+    for (const Target& target : targets) {
+      if (target.weight == 0 || match_.missing.empty()) continue;
+      const double part = target.weight / weights, share = std::min(1.0, part * kImbalance);
+      const DiskRoom all =
+          shared_ + kRoomOfInode * static_cast<int64_t>(static_cast<double>(names_by_chance_) * (1 - part));
+      const auto share_of = [&](int64_t amount) { return static_cast<int64_t>(static_cast<double>(amount) * share); };
+      BrickNeeds& needs = needs_.bricks[target.ordinal];
+      needs.room += {share_of(all.bytes), share_of(all.inodes)};
+      // New ids need a bucket in the layer, and those of directories one in the index.
+      needs.room += kRoomWithBlock * ((makes_directories_ ? 2 : 0) + (makes_files_ ? 1 : 0));
+      needs.has_data = needs.has_data || makes_files_;
+    }
+  }
+
+  const RestoreJob& job_;
+  const SnapshotPair* const recent_;
+  const TreeMatch& match_ = job_.match;
+  const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
+  const std::shared_ptr<const VolumeMap> map_ = job_.volume.map();
+  const std::vector<SubvolumeId> bricks_ = job_.pair.newer.bricks();
+
+  RestoreNeeds needs_;
+  DiskRoom shared_;              // on bricks that are not known yet
+  int64_t names_by_chance_ = 0;  // that may need a stub
+  bool makes_files_ = false, makes_directories_ = false;
+  std::unordered_set<Id> directories_;
+  std::set<std::pair<SubvolumeId, uint8_t>> buckets_;
+};
+
+}  // namespace
+
+Result<RestoreNeeds> estimate_needs(const RestoreJob& job, const SnapshotPair* recent) {
+  return NeedsEstimate(job, recent).run();
+}
+
+}  // namespace voldfs::dht
