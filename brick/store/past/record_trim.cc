@@ -66,6 +66,9 @@ Result<void> trim_records(Past& past, const RevivedFile& file) {
   const auto live = fd ? State::of_inode(fd->get()) : fail(fd.error());
   const auto is_redundant = live ? is_state_redundant(past, newest->paths, *live) : fail(live.error());
   if (!is_redundant) return fail(is_redundant.error());
+  // Another client may have removed the file again. Its last close keeps it only if it finds the handle's record.
+  const auto is_removed = live->attr.nlink > 1 ? false : exists_at(past.dot, ("open/" + file.id.hex()).c_str());
+  if (is_removed != false) return is_removed.map([](bool) {});
 
   auto done = *is_redundant ? remove_record(past, *newest->layer, newest->paths.state()) : Result<void>();
   if (done && newest->layer->number > file.removed_in)
