@@ -39,6 +39,35 @@ Result<void> add_changed_ids(SnapshotPair& pair, SubvolumeId brick) {
   });
 }
 
+// The id that each name leads to. It is none if the brick cannot tell.
+Result<std::map<std::string, Id>> ids_in(const SnapshotReader& reader, const SnapshotObject& dir, StepCount& steps) {
+  std::map<std::string, Id> ids;
+  std::string after;
+  do {
+    const auto page = reader.list(dir, after, kAsRoot);
+    if (!page) return fail(page.error());
+    for (const SnapshotName& name : page->names) ids.emplace(name.name, name.entry.object.id);
+    if (auto going = steps.advance(0); !going) return fail(going.error());
+    after = page->next;
+  } while (!after.empty());
+  return ids;
+}
+
+// Leaves out only the names that lead to the same unchanged object in both snapshots.
+Result<std::vector<std::string>> compare_listings(const SnapshotPair& pair, const SnapshotObject& was,
+                                                  const SnapshotObject& is, StepCount& steps) {
+  auto all = ids_in(pair.older, was, steps);
+  const auto later = all ? ids_in(pair.newer, is, steps) : fail(all.error());
+  if (!later) return fail(later.error());
+  for (const auto& [name, id] : *later) {
+    const auto [earlier, is_new] = all->emplace(name, id);
+    if (!is_new && earlier->second == id && !id.is_none() && !pair.changed.contains(id)) all->erase(earlier);
+  }
+  std::vector<std::string> names;
+  for (const auto& [name, id] : *all) names.push_back(name);
+  return names;
+}
+
 template <class Value>
 Result<bool> are_unequal(const Result<Value>& a, const Result<Value>& b) {
   if (!a || !b) return fail(a ? b.error() : a.error());
@@ -76,10 +105,16 @@ std::string SnapshotPair::describe(Error error) const {
                      cause);
 }
 
-Result<std::vector<std::string>> SnapshotPair::changed_names(const Id& dir) const {
+// A brick that was added gets names of an older directory only by a new layout, and may have no records of them.
+Result<std::vector<std::string>> SnapshotPair::changed_names(const SnapshotObject& was, const SnapshotObject& is,
+                                                             StepCount& steps) const {
+  if (was.record.epoch != is.record.epoch) return compare_listings(*this, was, is, steps);
+  const auto bricks = changed.find(was.id());
+  if (bricks == changed.end()) return std::vector<std::string>();
   std::set<std::string> names;
-  for (const SubvolumeId brick : changed.at(dir)) {
-    wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kNames, .until = newer.snapshot().number, .dir = dir};
+  for (const SubvolumeId brick : bricks->second) {
+    wire::SnapshotReadBody body{
+        .query = wire::SnapshotQuery::kNames, .until = newer.snapshot().number, .dir = was.id()};
     std::string last;
     const auto read = read_change_pages(*this, brick, body, last, [&](std::span<const std::byte> page) {
       for (const std::string_view name : wire::split_texts(page)) last = *names.emplace(name).first;

@@ -41,8 +41,9 @@ struct StatById {
 struct SnapshotPair {
   static Explained<SnapshotPair> open(Volume& volume, const Snapshot& older, const Snapshot& newer);
 
-  // Of a directory in `changed`: the names that may differ, ascending.
-  Result<std::vector<std::string>> changed_names(const Id& dir) const;
+  // The names that may differ, ascending. `was`, `is`: one directory in each snapshot.
+  Result<std::vector<std::string>> changed_names(const SnapshotObject& was, const SnapshotObject& is,
+                                                 StepCount& steps) const;
   // The bytes in which a file of the older snapshot may differ from a later one with this id, brick and size. They
   // ascend, and end within the longer file. `is_live`: that is the present file, and not the newer snapshot's.
   Result<std::vector<wire::Range>> changed_ranges(const SnapshotObject& file, const Id& id, SubvolumeId brick,
@@ -57,7 +58,9 @@ struct SnapshotPair {
   std::string describe(Error error) const;
 
   SnapshotReader older, newer;
-  std::map<Id, std::vector<SubvolumeId>> changed{};  // what may differ, and the bricks that say so
+  // All that the older snapshot has, and that may differ. It lacks some of what is new, because a brick that was added
+  // records nothing before its first snapshot.
+  std::map<Id, std::vector<SubvolumeId>> changed{};  // the bricks that have records of each id
 };
 
 // The answer of the first brick that finds the id without a name.

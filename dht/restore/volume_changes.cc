@@ -23,6 +23,7 @@ class VolumeChanges {
       if (auto examined = examine(id, bricks); !examined) return fail(examined.error());
       if (auto going = steps_.advance(); !going) return fail(going.error());
     }
+    if (auto examined = examine_unrecorded(); !examined) return fail(examined.error());
     while (!to_name_.empty())
       if (auto named = find_names(); !named) return fail(named.error());
     older_.tree.prune();
@@ -67,12 +68,24 @@ class VolumeChanges {
     return {};
   }
 
+  // A new directory may lie only on bricks that have no record of it.
+  Result<void> examine_unrecorded() {
+    while (!named_directories_.empty()) {
+      const Id id = named_directories_.back();
+      named_directories_.pop_back();
+      if (older_.tree.find(id) != nullptr && newer_.tree.find(id) != nullptr) continue;
+      if (auto examined = examine_directory(id); !examined) return examined;
+    }
+    return {};
+  }
+
   Result<void> examine_directory(const Id& id) {
+    if (!examined_.insert(id).second) return {};
     const auto was = older_.directory(id), is = newer_.directory(id);
     if (!was || !is) return fail(was ? is.error() : was.error());
     if (*was && *is) {
       want_name(id);
-      return pair_.changed_names(id).and_then([&](const auto& names) { return add_names(id, names); });
+      return pair_.changed_names(**was, **is, steps_).and_then([&](const auto& names) { return add_names(id, names); });
     }
     const SnapshotObject* only = *was ? *was : *is;
     if (!only) return {};
@@ -102,6 +115,7 @@ class VolumeChanges {
 
   void add(Side& side, const SnapshotObject& object) {
     side.tree.add({object.dir, object.name}, object);
+    if (object.is_directory() && !examined_.contains(object.id())) named_directories_.push_back(object.id());
     want_name(object.dir);
     want_name(object.id());
   }
@@ -161,6 +175,8 @@ class VolumeChanges {
   StepCount& steps_;
   Side older_{pair_.older}, newer_{pair_.newer};
   std::unordered_map<Id, TreeName> file_hints_;
+  std::vector<Id> named_directories_;  // that were not in examined_ when they got a name
+  std::unordered_set<Id> examined_;    // directories
   std::vector<Id> to_name_;
   std::unordered_set<Id> wanted_;  // all that have ever been in to_name_
 };
