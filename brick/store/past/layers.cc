@@ -12,6 +12,7 @@
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/past/list_file.h"
+#include "brick/store/past/record_index.h"
 #include "brick/store/past/records.h"
 #include "brick/wire/steps.h"
 
@@ -24,6 +25,12 @@ SnapshotList list_of_orphans(const LayerSet& set) {
   for (const auto& layer : set.all)
     list.snapshots.push_back({layer->number, Id::random(), "lost-" + std::to_string(layer->number), ::time(nullptr)});
   return list;
+}
+
+// Whether changes or a merge may write to the layer: it is the newest, is deleted, or lies before a deleted one.
+bool is_in_use(const LayerSet& set, size_t at) {
+  return at + 1 == set.all.size() || set.list.is_deleted(set.all[at]->number) ||
+         set.list.is_deleted(set.all[at + 1]->number);
 }
 
 }  // namespace
@@ -78,8 +85,34 @@ std::shared_ptr<const LayerSet> Layers::now() const {
   return set_;
 }
 
-void Layers::publish(LayerSet set) {
+std::shared_ptr<RecordIndex> Layers::index() {
   const MutexLock lock(mutex_);
+  if (index_) return index_;
+  LayerNumbers sealed, unsealed;
+  for (size_t at = 0; at < set_->all.size(); ++at)
+    (is_in_use(*set_, at) ? unsealed : sealed).push_back(set_->all[at]->number);
+  index_ = std::make_shared<RecordIndex>(dot_, std::move(sealed), std::move(unsealed), RecordIndex::Limits());
+  return index_;
+}
+
+// An index that is made after this call lists the record by itself.
+void Layers::add_to_index(std::string_view path) {
+  MutexLock lock(mutex_);
+  const auto index = index_;
+  lock.unlock();
+  if (!index) return;
+  const std::string_view below = path.substr(sizeof kFolder);
+  const auto layer = parse_number(below.substr(0, below.find('/')));
+  if (!layer || index->add(static_cast<uint32_t>(*layer), path)) return;
+  lock.lock();
+  if (index_ == index) index_.reset();
+}
+
+void Layers::publish(LayerSet set) {
+  std::shared_ptr<RecordIndex> outdated;  // freed after the lock, for which every change waits
+  const MutexLock lock(mutex_);
+  outdated.swap(index_);
+  checked_ = {};
   set_ = std::make_shared<const LayerSet>(std::move(set));
   is_keeping_ = !set_->open().empty();
 }
@@ -138,22 +171,37 @@ Result<void> Layers::mark_broken(uint32_t through, Error cause) {
   return marked;
 }
 
-Result<void> Layers::check() {
-  const auto set = now();
+// 0: none is missing.
+Result<uint32_t> Layers::newest_missing(const LayerSet& set) const {
   std::vector<uint32_t> expected;
-  for (const auto& layer : set->all) expected.push_back(layer->number);
-  for (const Snapshot& snapshot : set->list.snapshots)
-    if (snapshot.last_ordinal >= ordinal_ && set->between(snapshot.number, snapshot.number + 1).empty())
+  for (const auto& layer : set.all) expected.push_back(layer->number);
+  for (const Snapshot& snapshot : set.list.snapshots)
+    if (snapshot.last_ordinal >= ordinal_ && set.between(snapshot.number, snapshot.number + 1).empty())
       expected.push_back(snapshot.number);
   uint32_t missing = 0;
   for (const uint32_t number : expected) {
-    const auto exists = set->list.is_broken(number) ? true : exists_at(dot_, layer_path(number).c_str());
+    const auto exists = set.list.is_broken(number) ? true : exists_at(dot_, layer_path(number).c_str());
     if (!exists) return fail(exists.error());
     if (!*exists) missing = std::max(missing, number);
   }
-  if (missing == 0) return {};
+  return missing;
+}
+
+// Every read of a snapshot calls this, so it looks at the layers only if their folder has changed.
+Result<void> Layers::check() {
+  const auto set = now();
+  struct stat folder {};
+  if (::fstatat(dot_, kFolder, &folder, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT) return fail_errno();
+  const FolderStamp stamp{folder.st_ctim.tv_sec, folder.st_ctim.tv_nsec, folder.st_nlink, folder.st_size};
+  if (const MutexLock lock(mutex_); stamp != FolderStamp() && stamp == checked_) return {};
+  const auto missing = newest_missing(*set);
+  if (!missing) return fail(missing.error());
+  if (*missing == 0) {
+    if (const MutexLock lock(mutex_); set_ == set) checked_ = stamp;
+    return {};
+  }
   if (const std::lock_guard changing(change_mutex_); now() != set) return fail(EAGAIN);  // it may have been merged
-  return disk().vouch(dot_, kFolder, nullptr).and_then([&] { return mark_broken(missing, Error(ENOENT)); });
+  return disk().vouch(dot_, kFolder, nullptr).and_then([&] { return mark_broken(*missing, Error(ENOENT)); });
 }
 
 Result<void> Layers::save_usage() const {

@@ -6,11 +6,14 @@
 #include <functional>
 #include <memory>
 #include <span>
+#include <tuple>
 
 #include "brick/base/config/snapshot_list.h"
 #include "brick/base/mutex.h"
 
 namespace voldfs::store::past {
+
+class RecordIndex;
 
 struct Usage {
   int64_t bytes = 0, inodes = 0;
@@ -54,6 +57,10 @@ class Layers {
   Result<void> load();
 
   std::shared_ptr<const LayerSet> now() const;
+  // Of the present layers. It is right for an id until that id's lock is taken next.
+  std::shared_ptr<RecordIndex> index();
+  // Call for each record that is made, after that and under its id's lock.
+  void add_to_index(std::string_view path);
   bool is_keeping() const { return is_keeping_; }  // some layer is open
 
   // Makes `past` and the list, if they are missing.
@@ -70,6 +77,10 @@ class Layers {
   Result<void> save_usage() const;
 
  private:
+  // The ctime, link count and size of `past`. One of them changes when a layer is removed.
+  using FolderStamp = std::tuple<int64_t, int64_t, uint64_t, int64_t>;
+
+  Result<uint32_t> newest_missing(const LayerSet& set) const;
   void publish(LayerSet set);
   Result<void> save(const SnapshotList& list) const;
 
@@ -78,6 +89,8 @@ class Layers {
   std::mutex change_mutex_;  // held from now() until publish(), and over the disk's calls
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::shared_ptr<const LayerSet> set_ GUARDED_BY(mutex_) = std::make_shared<LayerSet>();
+  std::shared_ptr<RecordIndex> index_ GUARDED_BY(mutex_);  // null: none has been needed yet
+  FolderStamp checked_ GUARDED_BY(mutex_){};               // when no layer of set_ was missing
   std::atomic<bool> is_keeping_ = false;
 };
 

@@ -3,6 +3,7 @@
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/kept_id.h"
+#include "brick/store/past/record_index.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::store::past {
@@ -10,13 +11,28 @@ namespace {
 
 constexpr size_t kPageItemsMax = 16'384;
 
-// The numbers of the layers from `first` on and below `limit`, the newest first.
-std::vector<uint32_t> newest_first(const Past& past, uint32_t first, uint32_t limit) {
+// Visits the layers that `choose` finds in the index, as far as they lie below `limit`, the newest first. If the list
+// changes meanwhile, a merge may have brought records to another layer, and so all from `first` on are visited.
+Result<void> each_layer(Past& past, uint32_t first, uint32_t limit,
+                        const std::function<Result<LayerNumbers>(RecordIndex&)>& choose,
+                        const std::function<Result<void>(uint32_t layer)>& visit) {
+  const auto index = past.layers.index();
+  const auto some = choose(*index);
+  if (!some) return fail(some.error());
+  Result<void> done;
+  for (auto layer = some->rbegin(); done && layer != some->rend(); ++layer)
+    if (*layer < limit) done = visit(*layer);
+  if (past.layers.index() == index) return done;
   const auto set = past.layers.now();
-  std::vector<uint32_t> numbers;
-  for (const auto& layer : set->between(first, limit)) numbers.push_back(layer->number);
-  std::ranges::reverse(numbers);
-  return numbers;
+  const LayerSpan all = set->between(first, limit);
+  for (auto layer = all.rbegin(); done && layer != all.rend(); ++layer) done = visit((*layer)->number);
+  return done;
+}
+
+Result<void> each_layer_with(Past& past, uint32_t first, uint32_t limit, const std::string& path,
+                             const std::function<Result<void>(uint32_t layer)>& visit) {
+  return each_layer(
+      past, first, limit, [&](RecordIndex& index) { return index.layers_with(first, path); }, visit);
 }
 
 Result<void> each_name(int dir, const std::string& folder, const std::function<void(std::string_view)>& take) {
@@ -29,11 +45,16 @@ Result<void> each_name(int dir, const std::string& folder, const std::function<v
 
 // From where on the records do not tell what has changed between the two snapshots. 0 if the brick or the id's inode
 // has come or moved, and otherwise a file's least size.
-Result<uint64_t> recorded_below(const Past& past, const wire::SnapshotReadBody& query, const RecordKey& key) {
-  const std::vector<uint32_t> layers = newest_first(past, query.snapshot, query.until);
-  if (layers.empty() || layers.back() != query.snapshot) return 0;
+Result<uint64_t> recorded_below(Past& past, const wire::SnapshotReadBody& query, const RecordKey& key) {
+  if (query.until == 0 || past.layers.now()->between(query.snapshot, query.snapshot + 1).empty()) return 0;
+  const auto index = past.layers.index();
+  const RecordPaths first(query.snapshot, key);
+  const auto changed = index->layers_with(query.snapshot, first.state());
+  const auto removed = changed ? index->layers_with(query.snapshot, first.gone()) : changed;
+  if (!removed) return fail(removed.error());
   uint64_t limit = UINT64_MAX;
-  for (const uint32_t layer : layers) {
+  for (const uint32_t layer : union_of(*changed, *removed)) {
+    if (layer >= query.until) break;
     const RecordPaths paths(layer, key);
     const auto value = read_value(past.dot, paths.state());
     const auto is_gone = value ? exists_at(past.dot, paths.gone().c_str()) : fail(value.error());
@@ -68,8 +89,12 @@ Result<Page<std::set<std::string>>> list_names(Past& past, Directories& director
   if (const auto live = lists_all ? directories.find(query.dir) : DirectoryPtr(); live && *live)
     done = each_name((*live)->fd(), ".", take);
   else if (!live && live.error().is_errno()) done = fail(live.error());
-  for (const uint32_t layer : newest_first(past, query.snapshot, lists_all ? UINT32_MAX : query.until))
-    if (done) done = each_name(past.dot, RecordPaths(layer, key).names(), take);
+  const uint32_t limit = lists_all ? UINT32_MAX : query.until;
+  const auto take_indexed = [&](RecordIndex& index) {
+    return index.each_name(query.snapshot, limit, RecordPaths(0, key).names(), take);
+  };
+  const auto take_layer = [&](uint32_t layer) { return each_name(past.dot, RecordPaths(layer, key).names(), take); };
+  if (done) done = each_layer(past, query.snapshot, limit, take_indexed, take_layer);
   for (const uint32_t layer : {query.snapshot, query.until})
     if (done) done = each_name(past.dot, RecordPaths(layer, key).settled(), take);
   return done.map([&] { return std::move(page); });
@@ -78,18 +103,19 @@ Result<Page<std::set<std::string>>> list_names(Past& past, Directories& director
 Result<Page<std::set<Id>>> list_changes(Past& past, const wire::SnapshotReadBody& query) {
   Page<std::set<Id>> page;
   const Id& after = query.object.id;
-  const std::vector<uint32_t> layers = newest_first(past, query.snapshot, query.until + 1);
   for (unsigned bucket = after.bytes[0]; bucket <= UINT8_MAX && !page.has_more; ++bucket) {
-    for (const uint32_t layer : layers) {
+    const auto first_byte = static_cast<uint8_t>(bucket);
+    const auto list_bucket = [&](uint32_t layer) {
       const auto take = [&](std::string_view name) {
         const auto id = id_of_record(name);
         if (!id || *id <= after || (layer == query.until && !name.ends_with(RecordPaths::kSettledSuffix))) return;
         page.items.insert(*id);
         if (page.items.size() > kPageItemsMax) page.items.erase(std::prev(page.items.end())), page.has_more = true;
       };
-      if (auto listed = each_name(past.dot, bucket_path(layer, static_cast<uint8_t>(bucket)), take); !listed)
-        return fail(listed.error());
-    }
+      return each_name(past.dot, bucket_path(layer, first_byte), take);
+    };
+    const auto listed = each_layer_with(past, query.snapshot, query.until + 1, bucket_path(0, first_byte), list_bucket);
+    if (!listed) return fail(listed.error());
   }
   return page;
 }
@@ -97,12 +123,16 @@ Result<Page<std::set<Id>>> list_changes(Past& past, const wire::SnapshotReadBody
 Result<Page<std::vector<wire::Range>>> list_changed_ranges(Past& past, const wire::SnapshotReadBody& query) {
   const RecordKey key = RecordKey::file(query.object.id);
   std::set<uint64_t> pieces;
-  for (const uint32_t layer : newest_first(past, query.snapshot, query.until)) {
-    const auto more = list_pieces(past.dot, {layer, key}, query.offset / kPieceBytes, kPageItemsMax + 1);
-    if (!more) return fail(more.error());
-    pieces.insert(more->begin(), more->end());
-    while (pieces.size() > kPageItemsMax + 1) pieces.erase(std::prev(pieces.end()));
-  }
+  const auto add_pieces = [&](uint32_t layer) {
+    return list_pieces(past.dot, {layer, key}, query.offset / kPieceBytes, kPageItemsMax + 1)
+        .map([&](const auto& more) {
+          pieces.insert(more.begin(), more.end());
+          while (pieces.size() > kPageItemsMax + 1) pieces.erase(std::prev(pieces.end()));
+        });
+  };
+  if (auto listed = each_layer_with(past, query.snapshot, query.until, RecordPaths(0, key).state(), add_pieces);
+      !listed)
+    return fail(listed.error());
   const auto limit = past.ids.read(key.id, [&] { return recorded_below(past, query, key); });
   if (!limit) return fail(limit.error());
   std::erase_if(pieces, [&](uint64_t piece) { return piece * kPieceBytes >= *limit; });

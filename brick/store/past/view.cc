@@ -2,11 +2,11 @@
 
 #include <fcntl.h>
 
-#include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/kept_id.h"
 #include "brick/store/past/keeper.h"
+#include "brick/store/past/history.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store::past {
@@ -22,24 +22,23 @@ Result<unique_fd> open_if_id(int dir, const std::string& path, const std::functi
   return !key->is_directory && is_wanted(key->id) ? std::move(fd) : unique_fd();
 }
 
+// The changes that have kept a piece of these bytes. For a long range, those that have kept any.
+History::Filter pieces_between(const RecordPaths& paths, uint64_t begin, uint64_t end) {
+  if (end - begin > kSpanBytes) return {{paths.piece(0), paths.pieces()}};
+  History::Filter filter;
+  for (uint64_t piece = begin / kPieceBytes; piece * kPieceBytes < end; ++piece)
+    filter.paths.push_back(paths.piece(piece));
+  return filter;
+}
+
 }  // namespace
 
-// What the layers from the snapshot on say of the inode that had an id then.
-struct View::History {
-  struct Change {
-    RecordPaths paths;
-    State state;
-  };
-  std::vector<Change> changes{};      // the oldest first; only these layers have names or pieces
-  std::vector<RecordPaths> layers{};  // all up to its end
-  bool has_ended = false;             // the live inode of that id, if there is one, is another
-  bool is_gone = false;               // the last of the layers has that record
-};
-
+// A regular file whose data is being read.
 struct View::Contents {
   History history;
-  Result<unique_fd> inode;  // for what has no piece
-  uint64_t size = 0;
+  const Subject& subject;
+  const Result<DirectoryPtr>& dir;
+  unique_fd inode{};  // opened for the first byte that has no piece
 };
 
 Result<void> View::check() const {
@@ -53,30 +52,6 @@ Result<void> View::check() const {
   return !checked || set->list.is_broken(snapshot_) ? fail(EIO) : Result<void>();
 }
 
-Result<View::History> View::history(const RecordKey& key) const {
-  History history;
-  const auto set = past_.layers.now();
-  for (const auto& layer : set->between(snapshot_)) {
-    for (const std::string& folder : {layer_path(layer->number), bucket_path(layer->number, key.id.bytes[0])})
-      if (auto vouched = disk().vouch(past_.dot, folder.c_str(), nullptr); !vouched) return fail(vouched.error());
-    const RecordPaths& paths = history.layers.emplace_back(layer->number, key);
-    const auto value = read_value(past_.dot, paths.state());
-    const auto is_gone = value ? exists_at(past_.dot, paths.gone().c_str()) : fail(value.error());
-    if (!is_gone) return fail(is_gone.error());
-    const bool is_new = *value && (*value)->empty();
-    if (is_new && is_withheld(past_.dot, paths.state().c_str())) return fail(EIO);
-    if (*value && !is_new) {
-      auto state = State::decode(**value);
-      if (!state) return fail(state.error());
-      history.changes.push_back({paths, std::move(*state)});
-    }
-    history.is_gone = *is_gone && !is_new;
-    history.has_ended = *is_gone || is_new;
-    if (history.has_ended) break;
-  }
-  return history;
-}
-
 // Null: it is not here. Call it before an id's lock is taken, which comes after those of the directories.
 Result<DirectoryPtr> View::live_directory(const Id& id) const {
   auto dir = id.is_none() ? DirectoryPtr() : directories_.find(id);
@@ -84,9 +59,12 @@ Result<DirectoryPtr> View::live_directory(const Id& id) const {
 }
 
 // Returns a descriptor of any kind, or none.
-Result<unique_fd> View::find_file(const History& history, const Subject& file, const Result<DirectoryPtr>& dir) const {
-  if (history.is_gone) return open_if_id(past_.dot, history.layers.back().gone(), is_kept_id);
-  if (history.has_ended) return unique_fd();
+Result<unique_fd> View::find_file(History& history, const Subject& file, const Result<DirectoryPtr>& dir) const {
+  const RecordKey key = RecordKey::file(file.ref.id);
+  const auto end = history.end();
+  if (!end) return fail(end.error());
+  if (end->is_gone) return open_if_id(past_.dot, RecordPaths(end->layer, key).gone(), is_kept_id);
+  if (end->has_ended) return unique_fd();
   const Id& id = file.ref.id;
   const auto is_wanted = [&](const Id& found) { return found == id; };
   const auto by_handle = [&](const wire::Handle& handle) -> Result<unique_fd> {
@@ -95,8 +73,10 @@ Result<unique_fd> View::find_file(const History& history, const Subject& file, c
     return fd;
   };
   auto fd = dir && *dir ? open_if_id((*dir)->fd(), file.name, is_wanted) : unique_fd();
-  for (auto paths = history.layers.begin(); fd && !*fd && paths != history.layers.end(); ++paths) {
-    const auto value = read_value(past_.dot, paths->handle());
+  const auto layers = fd && !*fd ? history.layers_with_handle() : LayerNumbers();
+  if (!layers) return fail(layers.error());
+  for (auto layer = layers->begin(); fd && !*fd && layer != layers->end(); ++layer) {
+    const auto value = read_value(past_.dot, RecordPaths(*layer, key).handle());
     if (!value) return fail(value.error());
     if (*value) fd = decode_handle(**value).and_then(by_handle);
   }
@@ -117,10 +97,12 @@ Result<unique_fd> View::find_file(const History& history, const Subject& file, c
 Result<State> View::directory_state(const Id& id) const {
   const auto dir = live_directory(id);
   return past_.ids.read(id, [&]() -> Result<State> {
-    auto known = history(RecordKey::directory(id));
-    if (!known) return fail(known.error());
-    if (!known->changes.empty()) return std::move(known->changes.front().state);
-    if (known->has_ended || (dir && !*dir)) return fail(ENOENT);
+    History history(past_, snapshot_, RecordKey::directory(id));
+    const auto kept = history.state();
+    if (!kept || *kept != nullptr) return kept.map([](const State* state) { return *state; });
+    const auto end = history.end();
+    if (!end) return fail(end.error());
+    if (end->has_ended || (dir && !*dir)) return fail(ENOENT);
     auto state = dir ? State::of_inode((*dir)->fd()) : fail(dir.error());
     if (state && state->attr.nlink == 0) return fail(ENOENT);
     if (state) state->find_place((*dir)->fd());
@@ -131,11 +113,13 @@ Result<State> View::directory_state(const Id& id) const {
 Result<State> View::file_state(const Subject& file) const {
   const auto dir = live_directory(file.dir);
   return past_.ids.read(file.ref.id, [&]() -> Result<State> {
-    auto known = history(RecordKey::file(file.ref.id));
-    if (!known) return fail(known.error());
-    if (!known->changes.empty()) return std::move(known->changes.front().state);
-    if (known->has_ended && !known->is_gone) return fail(ENOENT);
-    const auto fd = find_file(*known, file, dir);
+    History history(past_, snapshot_, RecordKey::file(file.ref.id));
+    const auto kept = history.state();
+    if (!kept || *kept != nullptr) return kept.map([](const State* state) { return *state; });
+    const auto end = history.end();
+    if (!end) return fail(end.error());
+    if (end->has_ended && !end->is_gone) return fail(ENOENT);
+    const auto fd = find_file(history, file, dir);
     if (!fd || !*fd) return fd ? fail(file.dir.is_none() ? ENOENT : EIO) : fail(fd.error());
     return State::of_inode(fd->get());
   });
@@ -162,17 +146,24 @@ Result<wire::SnapshotEntry> View::describe(const Id& id, const State& state) {
 }
 
 Result<wire::Link> View::occupant(const Id& dir, const Result<DirectoryPtr>& live, const std::string& name) const {
-  const auto known = history(RecordKey::directory(dir));
-  if (!known) return fail(known.error());
-  std::vector<std::string> folders{RecordPaths(snapshot_, RecordKey::directory(dir)).settled()};
-  for (const History::Change& change : known->changes) folders.push_back(change.paths.names());
-  for (std::string& path : folders) {
-    if (auto vouched = disk().vouch(past_.dot, path.c_str(), nullptr); !vouched) return fail(vouched.error());
-    const auto value = read_value(past_.dot, path.append("/").append(name));
-    if (!value) return fail(value.error());
-    if (*value) return decode_occupant(**value);
-  }
-  if (known->has_ended || (live && !*live)) return wire::Link{};
+  std::optional<wire::Link> kept;
+  const auto look_in = [&](const std::string& folder) -> Result<bool> {
+    if (auto vouched = disk().vouch(past_.dot, folder.c_str(), nullptr); !vouched) return fail(vouched.error());
+    const auto value = read_value(past_.dot, folder + '/' + name);
+    if (!value || !*value) return value.map([](const auto&) { return false; });
+    return decode_occupant(**value).map([&](const wire::Link& link) {
+      kept = link;
+      return true;
+    });
+  };
+  History history(past_, snapshot_, RecordKey::directory(dir));
+  if (const auto settled = look_in(history.paths().settled()); !settled) return fail(settled.error());
+  if (kept) return *kept;
+  const auto end = history.each_change({{history.paths().names() + '/' + name}},
+                                       [&](const History::Change& change) { return look_in(change.paths.names()); });
+  if (!end) return fail(end.error());
+  if (kept) return *kept;
+  if (end->value_or(History::End{}).has_ended || (live && !*live)) return wire::Link{};
   return live ? read_occupant((*live)->fd(), name.c_str()) : fail(live.error());
 }
 
@@ -197,67 +188,88 @@ Result<wire::SnapshotEntry> View::lookup(const Id& dir, const std::string& name)
   return stub;
 }
 
-Result<View::Contents> View::contents(const Subject& file, const Result<DirectoryPtr>& dir) const {
-  auto known = history(RecordKey::file(file.ref.id));
-  if (!known) return fail(known.error());
-  const auto found = find_file(*known, file, dir);
+// The descriptor belongs to `file`.
+Result<int> View::inode_of(Contents& file) const {
+  if (file.inode) return file.inode.get();
+  const auto found = find_file(file.history, file.subject, file.dir);
   const auto attr = found && *found ? get_attr(found->get()) : fail(EIO);
-  const auto then = known->changes.empty() ? attr : known->changes.front().state.attr;
-  if (!then) return fail(then.error());
-  if (!S_ISREG(then->mode)) return fail(EINVAL);
-  return Contents{std::move(*known), attr && S_ISREG(attr->mode) ? reopen_for_reading(found->get()) : fail(EIO),
-                  then->size};
+  if (!attr) return fail(attr.error());
+  auto opened = S_ISREG(attr->mode) ? reopen_for_reading(found->get()) : fail(EINVAL);
+  if (!opened) return fail(opened.error());
+  file.inode = std::move(*opened);
+  return file.inode.get();
+}
+
+// EINVAL: it was no regular file.
+Result<uint64_t> View::size_of(Contents& file) const {
+  const auto kept = file.history.state();
+  if (!kept) return fail(kept.error());
+  const auto attr = *kept != nullptr ? (*kept)->attr : inode_of(file).and_then([](int fd) { return get_attr(fd); });
+  if (!attr) return fail(attr.error());
+  if (!S_ISREG(attr->mode)) return fail(EINVAL);
+  return attr->size;
 }
 
 // What lay beyond the file's size at a later snapshot, and has no piece before that, was a hole.
-Result<void> View::read_piece(const Contents& file, uint64_t offset, std::span<std::byte> out) const {
+Result<void> View::read_piece(Contents& file, uint64_t offset, std::span<std::byte> out) const {
   const auto end_at = [&](uint64_t limit) {
     const size_t size = std::min<uint64_t>(out.size(), std::max(limit, offset) - offset);
     std::memset(out.data() + size, 0, out.size() - size);
     out = out.first(size);
   };
-  for (const History::Change& change : file.history.changes) {
+  const auto read_kept = [&](const History::Change& change) -> Result<bool> {
     end_at(change.state.attr.size);
-    if (out.empty()) return {};
+    if (out.empty()) return true;
     const std::string path = change.paths.piece(offset / kPieceBytes);
     const unique_fd piece(::openat(past_.dot, path.c_str(), O_RDONLY | O_NOFOLLOW | O_NOATIME | O_CLOEXEC));
-    if (piece) return read_padded(piece.get(), out, offset % kSpanBytes);
+    if (piece) return read_padded(piece.get(), out, offset % kSpanBytes).map([] { return true; });
     if (errno != ENOENT) return errno == ELOOP ? fail(EIO) : fail_errno();
     for (const std::string& folder : {change.paths.pieces(), path.substr(0, path.rfind('/'))})
-      if (auto vouched = disk().vouch(past_.dot, folder.c_str(), nullptr); !vouched) return vouched;
-    if (auto ended = read_cut(past_.dot, change.paths).map(end_at); !ended) return ended;
-  }
-  return file.inode ? read_padded(file.inode->get(), out, offset) : fail(file.inode.error());
+      if (auto vouched = disk().vouch(past_.dot, folder.c_str(), nullptr); !vouched) return fail(vouched.error());
+    return read_cut(past_.dot, change.paths).map(end_at).map([&] { return out.empty(); });
+  };
+  const RecordPaths& paths = file.history.paths();
+  const auto end = file.history.each_change(
+      {{paths.piece(offset / kPieceBytes), paths.cut()}, offset + out.size(), /*has_first=*/true}, read_kept);
+  if (!end || !*end) return end.map([](const auto&) {});
+  return inode_of(file).and_then([&](int inode) { return read_padded(inode, out, offset); });
 }
 
 Result<size_t> View::read(const Subject& file, uint64_t offset, std::span<std::byte> out) const {
   const auto dir = live_directory(file.dir);
   return past_.ids.read(file.ref.id, [&]() -> Result<size_t> {
-    const auto found = contents(file, dir);
-    if (!found) return fail(found.error());
-    const size_t size = std::min<uint64_t>(out.size(), std::max(found->size, offset) - offset);
+    Contents contents{{past_, snapshot_, RecordKey::file(file.ref.id)}, file, dir};
+    const auto file_size = size_of(contents);
+    if (!file_size) return fail(file_size.error());
+    const size_t size = std::min<uint64_t>(out.size(), std::max(*file_size, offset) - offset);
     for (size_t done = 0; done < size;) {
       const size_t part = std::min(size - done, kPieceBytes - (offset + done) % kPieceBytes);
-      if (auto read = read_piece(*found, offset + done, out.subspan(done, part)); !read) return fail(read.error());
+      if (auto read = read_piece(contents, offset + done, out.subspan(done, part)); !read) return fail(read.error());
       done += part;
     }
     return size;
   });
 }
 
+// An inode that cannot be opened counts as data, so that the read which follows reports the error.
 Result<uint64_t> View::next_data(const Subject& file, uint64_t offset) const {
   const auto dir = live_directory(file.dir);
   return past_.ids.read(file.ref.id, [&]() -> Result<uint64_t> {
-    const auto found = contents(file, dir);
-    if (!found) return fail(found.error());
-    auto next = found->inode && offset < found->size ? voldfs::next_data(found->inode->get(), offset) : offset;
-    for (const History::Change& change : found->history.changes) {
-      if (!next || *next <= offset) break;
-      const auto pieces = list_pieces(past_.dot, change.paths, offset / kPieceBytes, 1);
-      if (!pieces) return fail(pieces.error());
-      if (!pieces->empty()) next = std::min(*next, pieces->front() * kPieceBytes);
-    }
-    return next.map([&](uint64_t at) { return std::max(offset, std::min(at, found->size)); });
+    Contents contents{{past_, snapshot_, RecordKey::file(file.ref.id)}, file, dir};
+    const auto size = size_of(contents);
+    if (!size || offset >= *size) return size.map([&](uint64_t) { return offset; });
+    const auto inode = inode_of(contents);
+    const auto live = inode ? voldfs::next_data(*inode, offset) : offset;
+    if (!live || *live <= offset) return live.map([&](uint64_t) { return offset; });
+    uint64_t next = std::min(*live, *size);
+    const auto take_pieces = [&](const History::Change& change) {
+      return list_pieces(past_.dot, change.paths, offset / kPieceBytes, 1).map([&](const auto& pieces) {
+        if (!pieces.empty()) next = std::min(next, pieces.front() * kPieceBytes);
+        return next <= offset;
+      });
+    };
+    return contents.history.each_change(pieces_between(contents.history.paths(), offset, next), take_pieces)
+        .map([&](const auto&) { return std::max(offset, next); });
   });
 }
 

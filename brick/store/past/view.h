@@ -7,6 +7,8 @@
 
 namespace voldfs::store::past {
 
+class History;
+
 // How a request names an object (wire/snapshot.h).
 struct Subject {
   wire::ObjectRef ref{};
@@ -34,16 +36,15 @@ class View {
   static Result<wire::SnapshotEntry> describe(const Id& id, const State& state);
 
  private:
-  struct History;
   struct Contents;
 
-  Result<History> history(const RecordKey& key) const;
   Result<DirectoryPtr> live_directory(const Id& id) const;
-  Result<unique_fd> find_file(const History& history, const Subject& file, const Result<DirectoryPtr>& dir) const;
+  Result<unique_fd> find_file(History& history, const Subject& file, const Result<DirectoryPtr>& dir) const;
   Result<State> directory_state(const Id& id) const;
   Result<State> file_state(const Subject& file) const;
-  Result<Contents> contents(const Subject& file, const Result<DirectoryPtr>& dir) const;
-  Result<void> read_piece(const Contents& file, uint64_t offset, std::span<std::byte> out) const;
+  Result<uint64_t> size_of(Contents& file) const;
+  Result<int> inode_of(Contents& file) const;
+  Result<void> read_piece(Contents& file, uint64_t offset, std::span<std::byte> out) const;
   Result<wire::Link> occupant(const Id& dir, const Result<DirectoryPtr>& live, const std::string& name) const;
 
   Past& past_;
