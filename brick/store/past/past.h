@@ -22,7 +22,7 @@ struct Past {
   const int dot = directory->dot();
   const Handles handles{directory->root(), directory->handle_key()};
   Layers layers{dot, directory->identity().ordinal};
-  RecordWriter records{dot};
+  RecordWriter records{dot, layers};
   IdLocks ids{};            // held to change an id's records, and over a change of its names
   IdLocks spans{};          // held to copy pieces of one span of a file
   RequestEpochs keepers{};  // those who may write to a layer that has been deleted since they looked

@@ -16,17 +16,18 @@ constexpr size_t kInlineValueMax = 42;
 
 }  // namespace
 
-RecordWriter::RecordWriter(int dot) : dot_(dot), is_ordered_(has_ordered_journal(dot)) {}
+RecordWriter::RecordWriter(int dot, Layers& layers)
+    : dot_(dot), layers_(layers), is_ordered_(has_ordered_journal(dot)) {}
 
 Result<void> RecordWriter::with_folders(Layer& layer, const std::string& path, const std::function<int()>& call) {
   const RootScope root;
-  if (call() >= 0) return {};
-  if (errno != ENOENT) return fail_errno();
+  const auto make = [&] { return result_of(call()).map([&] { layers_.add_to_index(path); }); };
+  if (auto made = make(); made != fail(ENOENT)) return made;
   for (size_t end = layer_path(layer.number).size(); (end = path.find('/', end + 1)) != std::string::npos;) {
     if (disk().mkdirat(dot_, path.substr(0, end).c_str(), S_IRWXU) == 0) layer.add({kUsualBlockBytes, 1});
     else if (errno != EEXIST) return fail_errno();
   }
-  return result_of(call());
+  return make();
 }
 
 int RecordWriter::make_marker(const std::string& path) {
@@ -76,7 +77,10 @@ Result<void> RecordWriter::replace(const std::string& path, std::span<const std:
   const RootScope root;
   return build(value)
       .and_then([&](const auto& built) { return result_of(disk().renameat(dot_, built.c_str(), dot_, path.c_str())); })
-      .map([this] { note_record(); });
+      .map([&] {
+        note_record();
+        layers_.add_to_index(path);
+      });
 }
 
 Result<void> RecordWriter::link(const std::string& from, Layer& layer, const std::string& path) {

@@ -5,11 +5,11 @@
 
 namespace voldfs::store::past {
 
-// Makes, moves and removes records, each in one step, and counts their room. Paths are those of records.h. It acts as
-// root, on the calling thread's disk. Any thread.
+// Makes, moves and removes records, each in one step, counts their room, and tells the index. Paths are those of
+// records.h. It acts as root, on the calling thread's disk. Any thread.
 class RecordWriter {
  public:
-  explicit RecordWriter(int dot);
+  RecordWriter(int dot, Layers& layers);
 
   // An empty value makes a marker. REQUIRES: there is no such record.
   Result<void> put(Layer& layer, const std::string& path, std::span<const std::byte> value);
@@ -36,6 +36,7 @@ class RecordWriter {
   Result<void> sync_records();
 
   const int dot_;
+  Layers& layers_;
   const bool is_ordered_;
   std::atomic<uint64_t> made_ = 1, synced_ = 0;  // an earlier process may have left records
   std::atomic<bool> has_fsynced_ = true;
