@@ -22,8 +22,16 @@ struct ChangedTrees {
   bool is_whole_volume() const { return above.is_none(); }
 };
 
-// Costs in proportion to the changes. It walks the volume only for a changed file whose name no brick can tell.
-Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, StepCount& steps);
+// What the trees have of the other names of a file that has gained or lost a hard link, and is otherwise unchanged.
+enum class OtherLinks : uint8_t {
+  kOneName,      // such as a restore needs to make a link
+  kPlaceholder,  // a name in the root that no file can have
+};
+
+// Costs in proportion to the changes, and to the directories that a rebalance has changed. It walks the volume only for
+// a name that it needs and no brick can tell.
+Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, StepCount& steps,
+                                       OtherLinks other_links = OtherLinks::kOneName);
 
 // A path other than the root, and what it leads to in each snapshot.
 struct ComparedPath {

@@ -56,7 +56,7 @@ Explained<std::vector<Difference>> diff_snapshots(Volume& volume, const Snapshot
     if (progress) progress(count.done, count.total);
     return true;
   }};
-  const auto trees = changes_of_volume(*pair, steps);
+  const auto trees = changes_of_volume(*pair, steps, OtherLinks::kPlaceholder);
   if (!trees) return explain(pair->describe(trees.error()));
   const auto match = match_trees(*pair, *trees, steps);
   if (!match) return explain(pair->describe(match.error()));

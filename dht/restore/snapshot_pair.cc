@@ -185,15 +185,17 @@ Result<bool> SnapshotPair::differ(const SnapshotObject& old_one, const SnapshotO
 }
 
 Result<std::optional<StatById>> stat_by_id(const SnapshotReader& reader, const Id& id,
-                                           const std::vector<SubvolumeId>& bricks) {
+                                           const std::vector<SubvolumeId>& bricks, uint32_t until,
+                                           const wire::Handle& handle) {
   for (const SubvolumeId brick : bricks) {
     if (brick > reader.snapshot().last_ordinal) continue;
-    const auto reply = reader.ask(brick, {.query = wire::SnapshotQuery::kStat, .object = {id, {}}}, {}, kAsRoot);
+    const auto reply =
+        reader.ask(brick, {.query = wire::SnapshotQuery::kStat, .until = until, .object = {id, handle}}, {}, kAsRoot);
     if (!reply && reply.error().code == ENOENT) continue;
     if (!reply) return fail(reply.error());
     const auto entry = reply->body<wire::SnapshotEntry>();
     if (!entry) return fail(entry.error());
-    return StatById{*entry, reply->name};
+    return StatById{*entry, reply->name, brick};
   }
   return std::nullopt;
 }

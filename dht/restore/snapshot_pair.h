@@ -34,6 +34,7 @@ struct StepCount {
 struct StatById {
   wire::SnapshotEntry entry{};
   std::string name{};
+  SubvolumeId brick = 0;
 };
 
 // Two snapshots of a volume, and what its bricks know about the time between them. The errors are SnapshotReader's.
@@ -63,9 +64,10 @@ struct SnapshotPair {
   std::map<Id, std::vector<SubvolumeId>> changed{};  // the bricks that have records of each id
 };
 
-// The answer of the first brick that finds the id without a name.
+// The answer of the first brick that finds the id without a name. `until`, `handle`: as in wire::SnapshotQuery::kStat.
 Result<std::optional<StatById>> stat_by_id(const SnapshotReader& reader, const Id& id,
-                                           const std::vector<SubvolumeId>& bricks);
+                                           const std::vector<SubvolumeId>& bricks, uint32_t until = 0,
+                                           const wire::Handle& handle = {});
 
 inline bool have_same_mtime(const wire::Attr& a, const wire::Attr& b) {
   return a.mtime == b.mtime && a.mtime_ns == b.mtime_ns;

@@ -10,7 +10,8 @@ namespace {
 
 class VolumeChanges {
  public:
-  VolumeChanges(const SnapshotPair& pair, StepCount& steps) : pair_(pair), steps_(steps) {}
+  VolumeChanges(const SnapshotPair& pair, StepCount& steps, OtherLinks other_links)
+      : pair_(pair), steps_(steps), other_links_(other_links) {}
 
   Result<ChangedTrees> find() && {
     for (Side* side : {&older_, &newer_}) {
@@ -54,12 +55,12 @@ class VolumeChanges {
 
   Result<void> examine(const Id& id, const std::vector<SubvolumeId>& bricks) {
     for (const Side* side : {&older_, &newer_}) {
-      const auto answer = stat_by_id(side->reader, id, bricks);
+      const auto answer = stat_by_id(side->reader, id, bricks, side == &older_ ? pair_.newer.snapshot().number : 0);
       if (!answer) return fail(answer.error());
       const std::optional<StatById>& found = *answer;
       if (!found) continue;
       if (found->entry.type == wire::ObjectType::kDirectory) return examine_directory(id);
-      if (side == &older_ && found->entry.attr.nlink > 0) {
+      if (side == &older_ && found->entry.attr.nlink > 0) {  // or else all of its names are among the changed ones
         file_hints_[id] = {found->entry.parent, found->name};
         want_name(id);
       }
@@ -141,6 +142,37 @@ class VolumeChanges {
     });
   }
 
+  Result<void> try_hint(const TreeName& hint) {
+    if (hint.dir.is_none() || !wire::check_name(hint.name) || older_.tree.find(hint) != nullptr) return {};
+    return add_names(hint.dir, {hint.name});
+  }
+
+  // For a file that only one tree has, though it has further names. Its brick finds it in the other snapshot by its id.
+  Result<void> follow_link(const Id& id) {
+    const SnapshotObject* const lost = older_.tree.find(id);
+    const SnapshotObject* const known = lost != nullptr ? lost : newer_.tree.find(id);
+    if (known == nullptr) return {};
+    SnapshotObject other = *known;
+    auto answer = stat_by_id(pair_.older, id, {known->brick});
+    if (const auto before = answer.value_or(std::nullopt); before && lost != nullptr) {
+      if (before->entry.object.handle.size == 0) return {};  // as from a brick of 0.4.0
+      other = {known->type, before->entry.object, known->brick};
+      answer = stat_by_id(pair_.newer, id, {known->brick}, 0, other.ref.handle);
+    }
+    if (!answer) return fail(answer.error());
+    const std::optional<StatById>& found = *answer;
+    if (!found || found->entry.type != known->type) return {};
+    other.attr = found->entry.attr;
+    const SnapshotObject was = lost != nullptr ? *known : other, is = lost != nullptr ? other : *known;
+    const auto needs_name = other_links_ == OtherLinks::kOneName ? true : pair_.differ(was, is, steps_);
+    if (!needs_name) return fail(needs_name.error());
+    if (*needs_name) return try_hint({found->entry.parent, found->name});
+    const TreeName placeholder{kRootId, "/" + id.hex()};
+    older_.tree.add(placeholder, was);
+    newer_.tree.add(placeholder, is);
+    return {};
+  }
+
   // Tries the hinted names, then the hinted directories, and last the whole volume.
   Result<void> find_names() {
     std::unordered_set<Id> sought;
@@ -151,8 +183,9 @@ class VolumeChanges {
       if (!lacks_name(id)) continue;
       const auto hint = hint_for(id);
       if (!hint) return fail(hint.error());
-      if (!hint->dir.is_none() && wire::check_name(hint->name))
-        if (auto added = add_names(hint->dir, {hint->name}); !added) return added;
+      auto tried = try_hint(*hint);
+      if (tried && lacks_name(id)) tried = follow_link(id);
+      if (!tried) return tried;
       if (!lacks_name(id)) continue;
       sought.insert(id);
       if (!hint->dir.is_none()) hinted.insert(hint->dir);
@@ -173,6 +206,7 @@ class VolumeChanges {
 
   const SnapshotPair& pair_;
   StepCount& steps_;
+  const OtherLinks other_links_;
   Side older_{pair_.older}, newer_{pair_.newer};
   std::unordered_map<Id, TreeName> file_hints_;
   std::vector<Id> named_directories_;  // that were not in examined_ when they got a name
@@ -183,8 +217,8 @@ class VolumeChanges {
 
 }  // namespace
 
-Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, StepCount& steps) {
-  return VolumeChanges(pair, steps).find();
+Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, StepCount& steps, OtherLinks other_links) {
+  return VolumeChanges(pair, steps, other_links).find();
 }
 
 }  // namespace voldfs::dht

@@ -9,10 +9,22 @@ namespace {
 
 using store::past::View;
 
-Result<void> tell_past_state(Call& call, const View& view, const store::past::Subject& subject) {
+// Adds what spares a diff the search for a file's names.
+Result<void> trace_file(const View& view, uint32_t until, wire::SnapshotEntry& file) {
+  const auto handle = view.recorded_handle(file.object.id);
+  const auto is_removed = until != 0 ? view.is_removed_by(file.object.id, until) : false;
+  if (!handle || !is_removed) return fail(handle ? is_removed.error() : handle.error());
+  file.object.handle = *handle;
+  if (*is_removed) file.attr.nlink = 0;
+  return {};
+}
+
+Result<void> tell_past_state(Call& call, const View& view, const store::past::Subject& subject, uint32_t until) {
   auto state = view.state(subject);
-  const auto entry = state ? View::describe(subject.ref.id, *state) : fail(state.error());
+  auto entry = state ? View::describe(subject.ref.id, *state) : fail(state.error());
   if (!entry) return fail(entry.error());
+  if (subject.dir.is_none() && entry->type != wire::ObjectType::kDirectory)
+    if (auto traced = trace_file(view, until, *entry); !traced) return traced;
   call.reply.set_body(*entry);
   call.reply.name = std::move(state->name), call.reply.name2 = std::move(state->target);
   call.reply.data = std::move(state->xattrs);
@@ -51,7 +63,7 @@ Result<void> answer_snapshot_query(Call& call, const View& view, wire::SnapshotR
   if (auto valid = names_object && !body.dir.is_none() ? wire::check_name(subject.name) : Result<void>(); !valid)
     return valid;
   switch (body.query) {
-    case kStat: return tell_past_state(call, view, subject);
+    case kStat: return tell_past_state(call, view, subject, body.until);
     case kLookup: return tell_past_entries(call, view, body.dir);
     case kNames: return tell_page(call, list_names(past, call.store.directories(), body, subject.name));
     case kChanges: return tell_page(call, list_changes(past, body));

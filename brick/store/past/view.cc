@@ -22,6 +22,18 @@ Result<unique_fd> open_if_id(int dir, const std::string& path, const std::functi
   return !key->is_directory && is_wanted(key->id) ? std::move(fd) : unique_fd();
 }
 
+Result<wire::Handle> first_handle(Past& past, uint32_t snapshot, const Id& file) {
+  const RecordKey key = RecordKey::file(file);
+  const auto layers = History(past, snapshot, key).layers_with_handle();
+  if (!layers) return fail(layers.error());
+  for (const uint32_t layer : *layers) {
+    const auto value = read_value(past.dot, RecordPaths(layer, key).handle());
+    if (!value) return fail(value.error());
+    if (const std::optional<Bytes>& bytes = *value) return decode_handle(*bytes);
+  }
+  return wire::Handle{};
+}
+
 // The changes that have kept a piece of these bytes. For a long range, those that have kept any.
 History::Filter pieces_between(const RecordPaths& paths, uint64_t begin, uint64_t end) {
   if (end - begin > kSpanBytes) return {{paths.piece(0), paths.pieces()}};
@@ -121,7 +133,9 @@ Result<State> View::file_state(const Subject& file) const {
     if (end->has_ended && !end->is_gone) return fail(ENOENT);
     const auto fd = find_file(history, file, dir);
     if (!fd || !*fd) return fd ? fail(file.dir.is_none() ? ENOENT : EIO) : fail(fd.error());
-    return State::of_inode(fd->get());
+    auto state = State::of_inode(fd->get());
+    if (state && file.dir.is_none()) state->find_place(fd->get());
+    return state;
   });
 }
 
@@ -129,6 +143,29 @@ Result<State> View::state(const Subject& subject) const {
   auto state = subject.dir.is_none() ? directory_state(subject.ref.id) : fail(ENOENT);
   if (state || state.error().code != ENOENT) return state;
   return file_state(subject);
+}
+
+Result<wire::Handle> View::recorded_handle(const Id& file) const {
+  return past_.ids.read(file, [&] { return first_handle(past_, snapshot_, file); });
+}
+
+// A removed file that is still open lies in `open`, and its handle was recorded when it went there.
+Result<bool> View::is_removed_by(const Id& file, uint32_t until) const {
+  return past_.ids.read(file, [&]() -> Result<bool> {
+    const RecordKey key = RecordKey::file(file);
+    const auto end = History(past_, snapshot_, key).end();
+    if (!end) return fail(end.error());
+    if (end->is_gone && end->layer < until)
+      return find_id(past_.dot, RecordPaths(end->layer, key).gone().c_str()).map([](Id id) {
+        return id == kRemovedId;
+      });
+    if (end->has_ended) return false;
+    struct stat inode {};
+    if (::fstatat(past_.dot, ("open/" + file.hex()).c_str(), &inode, AT_SYMLINK_NOFOLLOW) != 0)
+      return errno == ENOENT ? Result<bool>(false) : fail_errno();
+    if (inode.st_nlink > 1) return false;
+    return first_handle(past_, until, file).map([](const auto& later) { return later.size == 0; });
+  });
 }
 
 Result<wire::SnapshotEntry> View::describe(const Id& id, const State& state) {

@@ -33,6 +33,12 @@ class View {
   Result<size_t> read(const Subject& file, uint64_t offset, std::span<std::byte> out) const;
   Result<uint64_t> next_data(const Subject& file, uint64_t offset) const;
 
+  // These two are about a file that is known by its id alone.
+  // The handle that was recorded when it first left a name. An empty one: it has left none since the snapshot.
+  Result<wire::Handle> recorded_handle(const Id& file) const;
+  // Whether it is certain that a user had removed its last name by the snapshot `until`.
+  Result<bool> is_removed_by(const Id& file, uint32_t until) const;
+
   static Result<wire::SnapshotEntry> describe(const Id& id, const State& state);
 
  private:
