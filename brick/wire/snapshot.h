@@ -26,12 +26,24 @@ enum class SnapshotQuery : uint32_t {
   // between the two snapshots, or without `until` from the live file. The last range may reach far beyond its end.
   kChangedRanges = 7,
   kNextData = 8,  // the object, offset -> OffsetReply: the file has only zeros from `offset` up to there
+  // data: for each file that the client has reclaimed for writing, an OpenName and its name. It needs no snapshot. A
+  // brick of release 0.4.0 refuses it.
+  kOpenNames = 9,
 };
+
+struct OpenName {
+  Id file{}, dir{};
+  uint32_t name_size = 0;
+};
+static_assert(sizeof(OpenName) == 36);
 
 inline constexpr uint32_t kSnapshotLookupsMax = 128;
 
 // "The object" is a directory by object.id alone. Anything else also needs a name that it had: `dir`, and the request's
 // name. If that name was a stub, object.handle is the stub's.
+//
+// Without a name, a file is found if it has records or object.handle is its own. kStat then returns the handle that was
+// recorded when the file left a name. With `until`, the link count is 0 if the file is known to be removed by then.
 struct SnapshotReadBody {
   SnapshotQuery query{};
   uint32_t snapshot = 0;  // its number
@@ -49,7 +61,7 @@ struct SnapshotEntry {
   EntryKind kind{};
   ObjectType type{};
   uint16_t reserved = 0;
-  ObjectRef object{};  // with a handle only from a stub
+  ObjectRef object{};  // with a handle from a stub, or from kStat without a name
   Id brick{};          // kStub: the object's. A directory may have had another home by then.
   Id parent{};         // kStat: a hint at a directory in which it lay about then; none: unknown
   Attr attr{};         // kObject; kAttrNoXattrs is set for directories too

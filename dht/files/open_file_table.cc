@@ -5,6 +5,8 @@
 #include <vector>
 #include <spdlog/spdlog.h>
 
+#include "dht/files/open_names.h"
+
 namespace voldfs::dht {
 
 OpenFilePtr OpenFileTable::add(const NodePtr& node, wire::Reply& reply, const wire::EntryBody& entry, uint32_t flags,
@@ -59,8 +61,8 @@ bool OpenFileTable::reclaim(SubvolumeId ordinal, bool lost) {
       if (reopen(file) == fail(EHOSTDOWN)) return false;
     next += others.size();
   }
-  return std::ranges::all_of(files,
-                             [&](const OpenFilePtr& file) { return is_gone(file) || locks_.reclaim(*file, lost); });
+  const auto reclaim_locks = [&](const OpenFilePtr& file) { return is_gone(file) || locks_.reclaim(*file, lost); };
+  return std::ranges::all_of(files, reclaim_locks) && tell_open_names(rpc_, ordinal, files).has_value();
 }
 
 Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const wire::Handle& handle) {

@@ -43,6 +43,18 @@ Result<void> tell_past_entries(Call& call, const View& view, const Id& dir) {
   return {};
 }
 
+Result<void> take_open_names(store::past::NameHints& hints, std::span<const std::byte> list) {
+  while (!list.empty()) {
+    const auto fixed = wire::take_value<wire::OpenName>(list);
+    if (!fixed || fixed->name_size > list.size()) return fail(EPROTO);
+    const std::string_view name(reinterpret_cast<const char*>(list.data()), fixed->name_size);
+    if (auto valid = wire::check_name(name); !valid) return valid;
+    hints.set(fixed->file, fixed->dir, name);
+    list = list.subspan(name.size());
+  }
+  return {};
+}
+
 template <class Items>
 Result<void> tell_page(Call& call, const Result<store::past::Page<Items>>& page) {
   if (!page) return fail(page.error());
@@ -75,7 +87,8 @@ Result<void> answer_snapshot_query(Call& call, const View& view, wire::SnapshotR
       return view.read(subject, body.offset, call.reply.data).map([&](size_t size) { call.reply.data.resize(size); });
     case kNextData:
       return view.next_data(subject, body.offset).map([&](uint64_t at) { call.reply.set_body(wire::OffsetReply{at}); });
-    case kList: break;
+    case kList:
+    case kOpenNames: break;
   }
   return fail(EINVAL);
 }
@@ -97,6 +110,8 @@ Result<void> op_snapshot_read(Call& call) {
     tell_snapshot_list(call);
     return {};
   }
+  if (body->query == wire::SnapshotQuery::kOpenNames)
+    return take_open_names(call.server->past.name_hints, call.request.data);
   const auto view_of = [&](uint32_t number) { return View(call.server->past, call.store.directories(), number); };
   const auto answered = answer_snapshot_query(call, view_of(body->snapshot), *body);
   auto done = view_of(body->snapshot).check();

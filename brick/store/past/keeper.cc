@@ -102,6 +102,7 @@ Result<Need> Keeper::keep_state(const RecordKey& key, int at, const char* path) 
   if (state->attr.nlink == 0) return Need{};  // it was new, and has been forgotten
   state->find_place(fd);
   if (key.is_directory) append_quota_limits(state->xattrs, *past_.directory->map_document().quotas, key.id);
+  past_.name_hints.complete(key.id, *state);
   if (auto kept = put(*found, found->paths.state(), state->encode()); !kept) return fail(kept.error());
   found->kind = Need::Kind::kButState, found->size = state->attr.size;
   return found;

@@ -5,6 +5,7 @@
 #include "brick/store/disk/handle.h"
 #include "brick/store/past/id_locks.h"
 #include "brick/store/past/layers.h"
+#include "brick/store/past/name_hints.h"
 #include "brick/store/past/record_writer.h"
 #include "brick/store/tables/request_epochs.h"
 
@@ -23,6 +24,7 @@ struct Past {
   const Handles handles{directory->root(), directory->handle_key()};
   Layers layers{dot, directory->identity().ordinal};
   RecordWriter records{dot, layers};
+  NameHints name_hints{};
   IdLocks ids{};            // held to change an id's records, and over a change of its names
   IdLocks spans{};          // held to copy pieces of one span of a file
   RequestEpochs keepers{};  // those who may write to a layer that has been deleted since they looked
