@@ -75,7 +75,7 @@ def rebalance_start(site: Site, chance: random.Random) -> None:
         weights = [word for entry in site.entries()
                    for word in (site.disks_of(entry)[0].brick, "20" if entry is fullest else "100")]
         volume(site, chance, "set-weight", *weights)
-    volume(site, chance, "rebalance", *chance.choice((["start"], ["start"], ["start", "force"], ["fix-layout", "start"])))
+    volume(site, chance, "rebalance", *chance.choice(("start", "start", "start force", "fix-layout start")).split())
 
 
 def has_stopped_moving(site: Site) -> bool:

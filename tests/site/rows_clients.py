@@ -30,7 +30,8 @@ def as_user(site: Site, chance: random.Random, job: Callable[[Work], None]) -> N
 
 
 def repeat(site: Site, chance: random.Random, steps: tuple, count: int) -> None:
-    as_user(site, chance, lambda work: work.repeat(steps, count // (DISTANT_SHARE if work.machine is site.client else 1)))
+    machine = chance.choice(site.usable())
+    site.do(machine, chance, lambda work: work.repeat(steps, count // (DISTANT_SHARE if machine is site.client else 1)))
 
 
 def some_directory(site: Site, chance: random.Random) -> str:

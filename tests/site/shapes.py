@@ -7,6 +7,7 @@ from pathlib import Path
 from harness.checks import Failed
 
 SERVERS = 4
+CLIENT_LINKS = ("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")
 
 
 @dataclass(frozen=True)
@@ -18,6 +19,7 @@ class Shape:
     servers: str  # each server's link
     client: str
     old: int  # So many servers begin with the previous release.
+    tuned: int = 0  # With 1, TCP has large buffers from the start, as many administrators arrange.
 
     @staticmethod
     def draw(seed: int, has_old_build: bool) -> "Shape":
@@ -26,8 +28,8 @@ class Shape:
         return Shape(seed, kind, chance.choice((1, 1, 2)) + (kind == "plain"),
                      chance.choices(("ext4", "xfs", "btrfs"), (4, 1, 1))[0],
                      chance.choices(("1000mbit", "100mbit", "100mbit,2ms"), (4, 4, 1))[0],
-                     chance.choice(("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")),
-                     chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build)
+                     chance.choice(CLIENT_LINKS),
+                     chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build, chance.choice((0, 1, 1)))
 
     def __str__(self) -> str:
         return " ".join(["site", *(f"{key}={value}" for key, value in asdict(self).items())])

@@ -37,6 +37,7 @@ EXHAUSTED_SHARE = 0.03
 LACK_LINGERS_S = 10  # A brick may take so long to notice that there is room again.
 TIGHT_BYTES, TIGHT_OBJECTS = 1 << 30, 100_000  # Client work cannot reach a higher limit.
 FILES_PER_HOME = 50
+TUNED_BYTES = 8 << 20
 DEAD_MOUNT_GRACE_S = 20  # A brick that restarts waits so long for a mount that is dead.
 
 
@@ -88,6 +89,8 @@ class Site:
         network = Network(shape.seed)
         hosts = [network.add_host(f"server{number}", Link.parse(shape.servers)) for number in range(1, SERVERS + 1)]
         hosts.append(network.add_host("client", Link.parse(shape.client)))
+        for host in hosts if shape.tuned else ():
+            host.run(f"echo 4096 {TUNED_BYTES} {TUNED_BYTES} >/proc/sys/net/ipv4/tcp_wmem")
         (work / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{at.address} {at.name}\n" for at in hosts))
         run("mount", "--bind", work / "hosts", "/etc/hosts")
         run("nft", "add table ip faults; add chain ip faults router { type filter hook forward priority 0; }")
@@ -332,7 +335,7 @@ class Site:
         is_moot = {"heal": not self.is_replicated, "snapshots": "features.snapshots" not in self.options,
                    "quotas": not self.has_quotas, "task": "task" not in self.map}
         with ThreadPoolExecutor() as pool:
-            answers = {name: pool.submit(self.voldctl, *words) for name, words in questions.items() if not is_moot[name]}
+            answers = {name: pool.submit(self.voldctl, *questions[name]) for name in questions if not is_moot[name]}
         for name in questions:
             answer = answers[name].result() if name in answers else Answer(0, {}, "")
             if answer.status in DONE:
