@@ -47,22 +47,6 @@ Explained<SnapshotPair> latest_changes(const RestoreJob& job) {
   return SnapshotPair::open(job.volume, before, job.pair.newer.snapshot());
 }
 
-// Whether the restore removes or overwrites a file that no snapshot has in its present state.
-bool destroys_unsaved_files(const RestoreJob& job, const SnapshotPair& recent) {
-  const auto is_unsaved = [&](const SnapshotObject& live) {
-    // A brick that was added records nothing before its first snapshot.
-    const bool is_on_new_brick = live.brick > recent.older.snapshot().last_ordinal;
-    return !live.is_directory() && (is_on_new_brick || recent.changed.contains(live.id()));
-  };
-  const auto is_lost = [&](const TreeName& name) {
-    const SnapshotObject& live = job.trees.newer.at(name);
-    return !job.match.taken.contains(live.id()) && is_unsaved(live);
-  };
-  return std::ranges::any_of(job.match.surplus, is_lost) || std::ranges::any_of(job.match.modified, [&](const Id& id) {
-           return is_unsaved(job.trees.newer.at(job.match.twins.at(id)));
-         });
-}
-
 // Decides whether the undo snapshot stays.
 Explained<void> fit_into_disks(RestoreJob& job, bool wants_undo) {
   const auto accept = [&](std::unordered_map<Id, wire::TrimRequest> trimmed, bool keeps_undo) {
@@ -70,12 +54,8 @@ Explained<void> fit_into_disks(RestoreJob& job, bool wants_undo) {
     job.report.preview.keeps_undo = keeps_undo;
     return Explained<void>();
   };
-  std::string shortage;
-  if (wants_undo) {
-    auto with_undo = check_restore_room(job, nullptr);
-    if (with_undo) return accept(std::move(*with_undo), /*keeps_undo=*/true);
-    shortage = with_undo.error();
-  }
+  if (wants_undo)
+    if (auto with_undo = check_restore_room(job, nullptr)) return accept(std::move(*with_undo), /*keeps_undo=*/true);
   const auto recent = latest_changes(job);
   if (!recent) return explain(recent.error());
   auto without = check_restore_room(job, &*recent);
@@ -83,8 +63,7 @@ Explained<void> fit_into_disks(RestoreJob& job, bool wants_undo) {
     return explain(fmt::format("{} Make space there, or restore a smaller path. Do not delete snapshot {}.",
                                without.error(), job.pair.older.snapshot().name));
   }
-  if (!wants_undo || !destroys_unsaved_files(job, *recent)) return accept(std::move(*without), /*keeps_undo=*/false);
-  return explain(shortage + " It fits with --no-undo, which keeps no snapshot of what it overwrites and removes.");
+  return accept(std::move(*without), /*keeps_undo=*/false);
 }
 
 bool is_within(const RestorePreview& now, const RestorePreview& agreed) {

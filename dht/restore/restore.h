@@ -68,7 +68,7 @@ struct RestoreReport {
 //
 // It refuses if space, inodes or a quota do not suffice, or if something that it would change is open for writing,
 // immutable or append-only. A refusal changes nothing, and leaves no snapshot. If only the undo snapshot does not fit,
-// and the newest snapshot has all that the restore removes or overwrites, it goes on without one.
+// it goes on without one, and the preview says so.
 Explained<RestoreReport> restore_snapshot(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options);
 
 // Makes all checks of restore_snapshot(). It changes nothing, and leaves no snapshot.

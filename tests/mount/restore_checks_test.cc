@@ -136,11 +136,12 @@ TEST(RestoreCases, OverwrittenImage_WithoutSpaceForAThirdCopy_ComesBackWithoutAn
   const auto snapshot = site.take();
   const std::string overwrite = "dd if=/dev/urandom of=image bs=1M count=19 conv=notrunc,fsync";
   site.run(overwrite);
-  EXPECT_THAT(site.refusal(snapshot), testing::HasSubstr("--no-undo"));
-  EXPECT_FALSE(RestoreSite::or_throw(site.try_restore(snapshot, {.keeps_undo = false})).undo);
+  const dht::RestorePreview with_undo{.path = "/", .objects_reverted = 1, .is_equal = false};
+  EXPECT_FALSE(site.try_restore(snapshot, {.agreed = with_undo}));
+  EXPECT_FALSE(RestoreSite::or_throw(site.try_restore(snapshot, {})).undo);
   EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
 
-  site.run(overwrite + "; rm image");  // now the restore destroys nothing, and so needs no flag
+  site.run(overwrite + "; rm image");
   site.restore(snapshot);
   EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
   EXPECT_EQ(mismatches(site.servers.site().read(snapshot.name), expected), "");
