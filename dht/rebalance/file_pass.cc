@@ -199,7 +199,7 @@ void FilePass::note_failure(const MovingFile& file, const Error& error) {
     case ETXTBSY:
       return postpone(file, "A process on the brick's host has it open or mapped. It moves after the last close.");
     case EBUSY:
-    case EHOSTDOWN: return postpone(file, "It or one of its names is being changed.");
+    case EHOSTDOWN: return postpone(file, "It or one of its names is being changed, or a silent mount has it open.");
     case ENOLINK: return must_move ? postpone(file, "No name leads to it. If that lasts, run voldcheck.") : void();
     case ENOSPC:
     case EDQUOT: return must_move ? postpone(file, "No other brick has room for it.") : void(++run_.progress.skipped);

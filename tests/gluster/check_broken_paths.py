@@ -5,7 +5,7 @@ import json
 import sys
 
 import nodes
-from check_cut_off import Site
+from check_cut_off import Site, ask_holder, hold_lock
 
 REPLICATED = "replica 3 node{1,2,3}:/srv/b"
 LARGE = "meta length gt 1000"
@@ -128,6 +128,24 @@ def servers_lose_each_other(site):
     await_all_well(site)
 
 
+def client_goes_before_a_move(site):
+    """The file that it has open stays where it is, so that its other users need not wait for the client's session."""
+    lost, other = site.clients
+    site.mount(lost, other)
+    hold_lock(lost)
+    site.volume("set vol server.lock-timeout 600")
+    site.volume("add-brick vol node2:/srv/b force")
+    for server in site.servers:
+        drop(server, lost)
+    other.output("chmod 600 /srv/mnt/lock")  # This waits until the lost client's grants have ended.
+    site.volume("remove-brick vol node1:/srv/b start")
+    site.first.until("voldctl volume rebalance vol status | grep -q 'a silent mount has it open'")
+    other.output("cat /srv/mnt/lock")
+    repair(*site.servers)
+    site.volume("rebalance vol status --watch")
+    assert ask_holder(lost) == "written"
+
+
 CHECKS = {
     "primary": (primary_drops_large_frames, REPLICATED, 6),
     "successor": (successor_drops_large_frames, REPLICATED, 4),
@@ -135,6 +153,7 @@ CHECKS = {
     "plain-client": (client_drops_large_frames, "node1:/srv/b", 4),
     "secondaries": (secondaries_lose_each_other, REPLICATED, 3),
     "servers": (servers_lose_each_other, "node1:/srv/b", 3),
+    "move": (client_goes_before_a_move, "node1:/srv/b", 5),
 }
 
 if __name__ == "__main__":

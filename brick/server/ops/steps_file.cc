@@ -25,6 +25,16 @@ Result<void> check_only_served(ServerState& server, const wire::ObjectRef& file)
   return *is_used ? fail(ETXTBSY) : Result<void>();
 }
 
+// EBUSY: a mount that has the file open has missed its heartbeats. After the commit, all users of the batch would wait
+// until that mount has followed the file, or has lost its session.
+Result<void> check_users_answer(ServerState& server, const Id& file) {
+  for (const uint64_t id : server.store.open_files().sessions_of(file)) {
+    const auto session = server.sessions.find(id);
+    if (session && boottime_ms() - session->touched_ms() > session->grants_ms() / 2) return fail(EBUSY);
+  }
+  return {};
+}
+
 Result<void> take_output(StepCall& call, Result<std::vector<std::byte>> output) {
   if (!output) return fail(output.error());
   call.output = std::move(*output);
@@ -61,6 +71,7 @@ Result<void> step_take_dirty(StepCall& call) {
   const auto changes = call.server.movers.logs.take(call.mover.coordinator, poll);
   if (!changes) return fail(changes.error());
   if (call.server.pins.is_handed_out(poll.id)) return fail(ETXTBSY);  // reclaimed by a mount that had lost its session
+  if (auto answered = check_users_answer(call.server, poll.id); !answered) return answered;
   const wire::DirtyReply reply{changes->any, 0};
   wire::append_bytes(call.output, wire::bytes_of(reply));
   wire::append_bytes(call.output, std::as_bytes(std::span(changes->ranges)));
