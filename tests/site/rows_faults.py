@@ -34,6 +34,7 @@ def is_tolerated(site: Site) -> bool:
 def strike(site: Site, chance: random.Random, fault: Fault, begin: Callable[[], None], lasts: bool) -> None:
     site.disturb(fault.victims)
     site.fault = fault
+    site.dead_mount_until = time.monotonic() + 2 * DEAD_MOUNT_GRACE_S
     if lasts:
         return begin()
     with site.outage():
@@ -165,7 +166,9 @@ def restart(site: Site, server: Machine, while_down: Callable[[], None]) -> None
     with site.probes_paused([server]):
         site.disturb([server])
         server.unmount()
-    with site.outage(unless=is_ok):
+    # A plain brick does not remember after a reboot whether it has done a call that was under way.
+    with site.at_rest(unless=is_ok), site.outage(unless=is_ok):
+        site.dead_mount_until = time.monotonic() + (0 if is_ok else DEAD_MOUNT_GRACE_S)
         site.fault = Fault("server-down", {server}, lambda: site.boot([server]))
         server.stop_management(signal.SIGTERM)
         end_processes(server.processes(), signal.SIGTERM)

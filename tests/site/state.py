@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -84,6 +84,7 @@ class Site:
         self.conditions: set[str] = set()
         self.may_be_refused = False  # The row that runs may be refused.
         self.user: Machine | None = None  # Client work runs there, beside the row.
+        self.user_stops = threading.Event()
         self.seen: dict[str, Any] = {}
 
         network = Network(shape.seed)
@@ -185,6 +186,15 @@ class Site:
             for probe in self.probes:
                 if probe.machine in self.usable(machines):
                     stack.enter_context(probe.running)
+            yield
+
+    @contextmanager
+    def at_rest(self, unless: bool = False) -> Iterator[None]:
+        """Nobody uses a mount during the block."""
+        if not unless:
+            self.user_stops.set()
+            self.lane.submit(lambda: None).result()
+        with nullcontext() if unless else self.probes_paused():
             yield
 
     def disturb(self, machines: set[Machine] | list[Machine]) -> None:

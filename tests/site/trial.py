@@ -1,7 +1,6 @@
 """Runs actions on a site, ends its faults, and makes the last checks."""
 
 import random
-import threading
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -97,21 +96,22 @@ class Trial:
         (self.work / "pairs").write_text("".join(f"{name} {condition}\n" for name, condition in self.reached))
 
     def act_beside_work(self, act, chance: random.Random) -> None:
-        site, is_over = self.site, threading.Event()
+        site = self.site
 
         def keep_working(work: Work) -> None:
             try:
                 for _ in range(STEPS_BESIDE_MAX):
                     work.repeat(ALL_STEPS, 1)
-                    if is_over.wait(STEP_PAUSE_S):
+                    if site.user_stops.wait(STEP_PAUSE_S):
                         return
             except Exception as error:
                 self.findings.abort(error)
 
+        site.user_stops.clear()
         site.user = chance.choice(site.usable())
         working = site.lane.submit(keep_working, Work(site, site.user, random.Random(chance.random())))
         act(site, chance)
-        is_over.set()
+        site.user_stops.set()
         working.result()
         site.user = None
 
