@@ -87,9 +87,11 @@ Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) 
   for (const std::string& name : *names) {
     if (name.starts_with('.')) continue;
     auto file = SlotFile::open(dot_, boot_, name);
+    bool may_return = true;
     if (const auto header = SlotFile::header_of(dot_, name)) {
       // With the host's memory it may be lost that there are some.
       const bool is_known = header->boot == boot_ || !store.unclean();
+      may_return = !is_known || !wire::caches_nothing(header->client);
       const uint64_t id = header->boot == boot_ ? header->session : 0;
       if (!header->lockless || !is_known) lock_holders_[header->client] = file ? id : 0;
       if (header->write_grants && is_known) writers_[header->client] = id;
@@ -98,7 +100,7 @@ Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) 
       spdlog::info("session_dropped session={} reason={}", name,
                    file.error().code == ESTALE ? "earlier_boot" : "cut_or_damaged");
       ++died_;
-      if (file.error().code == ESTALE) of_earlier_boot_.push_back(name);
+      if (file.error().code == ESTALE && may_return) of_earlier_boot_.push_back(name);
       else remove_file(name);
       continue;
     }
