@@ -166,7 +166,7 @@ Explained<void> open_tree(Job& job, Mount& mount) {
   auto root = find_root(*mount.volume, snapshot.empty() ? path : "");
   if (!root) return explain(std::move(root.error()));
   mount.root = *root;
-  mount.snapshots = std::make_unique<Snapshots>(*mount.volume, mount.root->id());
+  mount.snapshots = std::make_unique<Snapshots>(*mount.volume, mount.root->id(), mount.behaviour.is_exported);
   if (snapshot.empty()) return {};
   const auto top = mount.snapshots->root_to_mount(snapshot, path);
   if (!top) return explain(top.error());

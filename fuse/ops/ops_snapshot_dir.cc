@@ -211,7 +211,7 @@ Result<void> lookup(Request& request, const Node& dir, fuse_ino_t, const char* n
   if (!found) return fail(found.error());
   Node node{dir.view, std::move(*found)};
   if (!node.has_privileges()) return reply_node(request, node, kNameValidityS);
-  node.is_roots = sees_privileges(request.caller());
+  node.is_roots = request.mount().snapshots->sees_privileges(request.caller());
   return reply_node(request, node, 0);  // the next user of the name may have to get the other node
 }
 

@@ -66,7 +66,10 @@ bool is_kernel_thread(uint32_t thread) {
 
 }  // namespace
 
-bool sees_privileges(const dht::Caller& caller) { return caller.uid == 0 && !is_kernel_thread(caller.pid); }
+// An NFS server in user space cannot be told from root's other programs.
+bool Snapshots::sees_privileges(const dht::Caller& caller) const {
+  return caller.uid == 0 && !is_exported_ && !is_kernel_thread(caller.pid);
+}
 
 bool Snapshots::are_browsable() const {
   const auto map = volume_.map();

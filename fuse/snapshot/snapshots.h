@@ -17,16 +17,17 @@ namespace voldfs::fuse {
 
 inline constexpr std::string_view kSnapsName = ".snaps";
 
-// Whether the caller sees set-id bits, capabilities and device numbers below `.snaps`. Only root does, so that its
-// copies are exact. Others could use them to run an old program with a hole that cannot be fixed there. The kernel's
-// NFS server does not either, because an NFS client shares what it has seen among its users.
-bool sees_privileges(const dht::Caller& caller);
-
 // What a mount shows of its volume's snapshots (docs/design/snapshots.md, "Reading"). Blocking; any thread.
 class Snapshots {
  public:
-  // `root`: the directory that is mounted.
-  Snapshots(dht::Volume& volume, const Id& root) : used(volume), volume_(volume), root_(root) {}
+  // `root`: the directory that is mounted. `is_exported`: the mount has export=on.
+  Snapshots(dht::Volume& volume, const Id& root, bool is_exported)
+      : used(volume), volume_(volume), root_(root), is_exported_(is_exported) {}
+
+  // Whether the caller sees set-id bits, capabilities and device numbers below `.snaps`. Only root does, so that its
+  // copies are exact. Others could use them to run an old program with a hole that cannot be fixed there. An NFS server
+  // does not either, because an NFS client shares what it has seen among its users.
+  bool sees_privileges(const dht::Caller& caller) const;
 
   // Whether directories have a `.snaps`.
   bool are_browsable() const;
@@ -58,6 +59,7 @@ class Snapshots {
 
   dht::Volume& volume_;
   const Id root_;
+  const bool is_exported_;
   std::atomic<uint64_t> opens_ = 0;
   std::mutex mutex_;  // a leaf; guards all below
   std::shared_ptr<const SnapshotList> list_;

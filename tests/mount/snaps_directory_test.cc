@@ -144,6 +144,7 @@ TEST_F(SnapsDirectory, Privileges_ShowToRootAndNeverWorkForUsers) {
 
   const std::string exact = run_in(live / "d", show);
   EXPECT_EQ(run_in(live, "cp -a .snaps/s/d copy; cd copy; " + show), exact);
+  EXPECT_EQ(run_in(volume.mount("export=on") / ".snaps/s/d", show), "755 2\n0:0\n");
   const fs::path mounted = volume.mount("snapshot=s,rw,suid,dev");
   EXPECT_EQ(run_in(mounted / "d", show), exact);
   run_in(mounted, "findmnt -no VFS-OPTIONS -T . | grep ^ro,nosuid,nodev");
