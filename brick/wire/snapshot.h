@@ -106,6 +106,7 @@ enum class SnapshotStep : uint32_t {
 
   // A brick of release 0.4.0 answers these three with EINVAL.
   // Exempts the session from quota limits, and ends the sessions of earlier restores that have no connection left.
+  // snapshot: the one to restore, which counts as in use for a day.
   kBeginRestore = 12,
   kFindRemoved = 13,  // snapshot; data: up to kRemovedFilesMax ids -> data: a RemovedFile for each
   // snapshot: the newest at the time of kFindRemoved; file; data: TrimRequest and a name. Removes the records that

@@ -16,10 +16,12 @@ constexpr size_t kPreviewPathsMax = 3;
 
 // Any failure is met again by the snapshot, which explains it. A brick of 0.4.0 does not know the step, and applies
 // its quotas to each change.
-void announce_restore(Volume& volume) {
+void announce_restore(Volume& volume, const Snapshot& source) {
   Components& parts = volume.components();
-  const auto make = [](SubvolumeId) {
-    return wire::Request(wire::Op::kSnapshotControl, wire::SnapshotControlBody{wire::SnapshotStep::kBeginRestore});
+  const auto make = [&](SubvolumeId) {
+    return wire::Request(
+        wire::Op::kSnapshotControl,
+        wire::SnapshotControlBody{.step = wire::SnapshotStep::kBeginRestore, .snapshot = source.number});
   };
   parts.rpc.ask(parts.topology.all_ordinals(), make, kAsRoot);
 }
@@ -49,21 +51,19 @@ Explained<SnapshotPair> latest_changes(const RestoreJob& job) {
 
 // Decides whether the undo snapshot stays.
 Explained<void> fit_into_disks(RestoreJob& job, bool wants_undo) {
-  const auto accept = [&](std::unordered_map<Id, wire::TrimRequest> trimmed, bool keeps_undo) {
-    job.files.trimmed = std::move(trimmed);
-    job.report.preview.keeps_undo = keeps_undo;
-    return Explained<void>();
-  };
-  if (wants_undo)
-    if (auto with_undo = check_restore_room(job, nullptr)) return accept(std::move(*with_undo), /*keeps_undo=*/true);
-  const auto recent = latest_changes(job);
-  if (!recent) return explain(recent.error());
-  auto without = check_restore_room(job, &*recent);
-  if (!without) {
-    return explain(fmt::format("{} Make space there, or restore a smaller path. Do not delete snapshot {}.",
-                               without.error(), job.pair.older.snapshot().name));
+  auto room = wants_undo ? check_restore_room(job, nullptr) : RestoreRoom();
+  if (!room) return explain(room.error());
+  job.report.preview.keeps_undo = wants_undo && room->shortage.empty();
+  if (!job.report.preview.keeps_undo) {
+    room = latest_changes(job).and_then([&](const SnapshotPair& recent) { return check_restore_room(job, &recent); });
+    if (!room) return explain(room.error());
   }
-  return accept(std::move(*without), /*keeps_undo=*/false);
+  if (!room->shortage.empty()) {
+    return explain(fmt::format("{} Make space there, or restore a smaller path. Do not delete snapshot {}.",
+                               room->shortage, job.pair.older.snapshot().name));
+  }
+  job.files.trimmed = std::move(room->trimmed);
+  return {};
 }
 
 bool is_within(const RestorePreview& now, const RestorePreview& agreed) {
@@ -107,7 +107,7 @@ Explained<RestoreReport> look_and_restore(Volume& volume, const Snapshot& snapsh
                                           bool only_looks) {
   const auto path = RestoredPath::parse(options.path);
   if (!path) return explain(path.error());
-  announce_restore(volume);
+  announce_restore(volume, snapshot);
   const auto present = take_snapshot(volume, {.name = options.undo_name, .has_timestamp = false});
   if (!present) return explain("A restore first takes a snapshot of the present state. " + present.error());
   const auto pair = SnapshotPair::open(volume, snapshot, *present);

@@ -56,10 +56,14 @@ std::vector<SubvolumeId> bricks_to_revive_at(const RestoreJob& job, const Id& fi
 Explained<void> check_no_writers(const RestoreJob& job);
 Explained<void> check_not_protected(const RestoreJob& job);
 
-// restore_room.cc. Refuses unless the disks have the space and the inodes. Returns FilePlan::trimmed. `recent` is null
-// if the newer snapshot stays. Otherwise it pairs the snapshot before that with it.
-Explained<std::unordered_map<Id, wire::TrimRequest>> check_restore_room(const RestoreJob& job,
-                                                                        const SnapshotPair* recent);
+// restore_room.cc
+struct RestoreRoom {
+  std::string shortage{};  // a sentence on the space or the inodes that are lacking. Empty: the restore fits.
+  std::unordered_map<Id, wire::TrimRequest> trimmed{};  // for FilePlan
+};
+// Fails only if it cannot find out. `recent` is null if the newer snapshot stays. Otherwise it pairs the snapshot
+// before that with it.
+Explained<RestoreRoom> check_restore_room(const RestoreJob& job, const SnapshotPair* recent);
 
 // restore_quotas.cc
 Explained<void> check_restore_quotas(const RestoreJob& job);

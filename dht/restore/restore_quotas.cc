@@ -136,13 +136,18 @@ Result<void> report_quota_changes(const RestoreJob& job) {
   for (const TreeName& name : job.trees.older.top_down()) {
     const SnapshotObject& dir = job.trees.older.at(name);
     const auto twin = job.match.twins.find(dir.id());
-    const bool is_settled =
-        twin != job.match.twins.end() && (twin->second == dir.id() || present.contains(twin->second));
-    if (!dir.is_directory() || is_settled) continue;
+    if (!dir.is_directory() || (twin != job.match.twins.end() && twin->second == dir.id())) continue;
     const auto found = present.contains(dir.id()) ? present.at(dir.id()) : recorded_quota(job.pair.older, dir);
     if (!found) return fail(found.error());
-    if (const std::optional<Quota>& quota = *found)
-      job.report.missing_quotas.push_back({job.trees.older.path_of(name), quota->bytes, quota->objects});
+    Quota missing = found->value_or(Quota());
+    // An earlier run may have set only one of the two limits.
+    if (const auto set = twin != job.match.twins.end() ? present.find(twin->second) : present.end();
+        set != present.end()) {
+      if (set->second.bytes.hard != 0) missing.bytes = {};
+      if (set->second.objects.hard != 0) missing.objects = {};
+    }
+    if (missing.bytes.hard != 0 || missing.objects.hard != 0)
+      job.report.missing_quotas.push_back({job.trees.older.path_of(name), missing.bytes, missing.objects});
   }
   return {};
 }

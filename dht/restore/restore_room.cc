@@ -112,7 +112,7 @@ Explained<void> check_copies(const std::map<Id, RestoreDisk>& disks, std::vector
 
 }  // namespace
 
-Explained<TrimRequests> check_restore_room(const RestoreJob& job, const SnapshotPair* recent) {
+Explained<RestoreRoom> check_restore_room(const RestoreJob& job, const SnapshotPair* recent) {
   auto needs = estimate_needs(job, recent);
   if (!needs) return explain(job.pair.describe(needs.error()));
   auto disks = disks_with(job, *needs);
@@ -122,9 +122,10 @@ Explained<TrimRequests> check_restore_room(const RestoreJob& job, const Snapshot
   TrimRequests requests;
   for (auto& [id, disk] : *disks) {
     trim_if_short(job, disk, copied_bytes / std::ssize(*disks), requests);
-    if (auto fits = check_disk(job, disk); !fits) return explain(fits.error());
+    if (auto fits = check_disk(job, disk); !fits) return RestoreRoom{fits.error()};
   }
-  return check_copies(*disks, std::move(needs->copies)).map([&] { return std::move(requests); });
+  if (auto fits = check_copies(*disks, std::move(needs->copies)); !fits) return RestoreRoom{fits.error()};
+  return RestoreRoom{.trimmed = std::move(requests)};
 }
 
 }  // namespace voldfs::dht

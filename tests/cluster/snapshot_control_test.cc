@@ -213,7 +213,7 @@ TEST_F(SnapshotControl, Schedule_AfterARestore_DeletesNothingUntilItsUndoHasGone
 }
 
 TEST_F(SnapshotControl, Schedule_SnapshotStaysInUse_DeletesItAfterTheLongestDelay) {
-  const Snapshot used = dht::take_snapshot(*volume_, {.name = "used", .is_scheduled = true}).value();
+  const auto used = dht::take_snapshot(*volume_, {.name = "used", .is_scheduled = true}).value();
   const dht::ControlCalls calls(*volume_);
   const auto use = [&] {
     const wire::SnapshotReadBody query{.query = wire::SnapshotQuery::kList, .snapshot = used.number};

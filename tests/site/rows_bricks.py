@@ -148,8 +148,8 @@ def replace_brick(site: Site, chance: random.Random) -> None:
 
 def renew(site: Site, chance: random.Random, disk: Disk) -> None:
     """Follows the manual's steps for a dead disk."""
-    if not volume(site, chance, "reset-brick", disk.brick, "start"):
-        return
+    if not volume(site, chance, "reset-brick", disk.brick, "start", may_be_refused=True):
+        return  # For a few seconds after a fault, the other replicas may still doubt their links.
     site.await_state("the replica stops", lambda: disk.brick_pid() is None)
     disk.replace()
     site.may_be_refused = False

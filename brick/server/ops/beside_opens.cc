@@ -24,7 +24,8 @@ Result<void> keep_whole_file(ServerState& server, int fd, const Id& id) {
   const store::DiskScope below(&server.past.disk);
   store::past::Loss loss{.fd = fd, .id = id, .end = static_cast<uint64_t>(status.st_size), .erases = true};
   if (auto fits = check_room_for_erasure(server.past, loss); !fits) return fits;
-  loss.erases = false;  // a store can fill a hole, so holes are kept too
+  // A store can fill a hole, so holes are kept too, and also those that a truncation has cut off since.
+  loss.erases = false, loss.end = UINT64_MAX;
   while (loss.begin < loss.end) {
     if (server.stopping) return fail(wire::kGrace);
     const SnapshotGate::Pass pass(server.snapshot_gate);

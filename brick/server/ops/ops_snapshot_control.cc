@@ -12,6 +12,7 @@
 #include "brick/store/past/recovery.h"
 #include "brick/store/past/settled_names.h"
 #include "brick/store/tables/directories.h"
+#include "brick/store/tables/open_files.h"
 #include "brick/wire/snapshot.h"
 
 namespace voldfs::server {
@@ -35,10 +36,21 @@ Result<void> check_fit_for_snapshot(Call& call) {
   return {};
 }
 
+// An open that was made before snapshots were turned on is not pinned, even if it is beside a descriptor.
+Result<void> check_no_writer_beside(Call& call) {
+  if (call.server->past.layers.is_keeping()) return {};
+  for (const Id& id : call.store.open_files().open_for_writing())
+    if (call.server->pins.is_handed_out(id))
+      return refuse_step(
+          call, EBUSY,
+          "The file " + id.uuid() + " is open for writing, and also by passthrough. Close it, and try again.");
+  return {};
+}
+
 // The kernel writes a pinned file without a request, so the brick could not keep its old data.
 Result<void> check_nothing_pinned(Call& call) {
   const auto file = call.server->pins.any_pinned();
-  if (!file) return {};
+  if (!file) return check_no_writer_beside(call);
   const auto fd = call.store.handles().open(*file, O_PATH);
   const std::string path = fd ? store::past::path_of_descriptor(fd->get()) : "";
   return refuse_step(call, EBUSY,

@@ -29,7 +29,8 @@ Result<void> tell_writers(Call& call) {
 }
 
 // A restore that was killed has a file open for writing until its session ends, which would block the next one.
-Result<void> begin_restore(Call& call) {
+Result<void> begin_restore(Call& call, uint32_t snapshot) {
+  call.server->snapshot_uses.note_restore(snapshot, call.server->past.layers.now()->list);
   for (const auto& session : call.server->sessions.all()) {
     if (session->id() == call.session_id) session->set_restoring();
     else if (session->is_restoring() && session->connections.load() == 0) call.server->sessions.end(session);
@@ -56,11 +57,12 @@ Result<void> trim_revived_file(Call& call, const wire::SnapshotControlBody& body
   if (!request || request->reserved != 0) return fail(EPROTO);
   const std::string name(reinterpret_cast<const char*>(data.data()), data.size());
   if (auto valid = wire::check_name(name); !valid) return valid;
-  // Another client's write may already rely on the record of the state.
-  const std::vector<uint64_t> users = call.store.open_files().sessions_of(body.file);
-  if (std::ranges::any_of(users, [&](uint64_t user) { return user != call.session_id; })) return {};
   const SnapshotGate::Pass pass(call.server->snapshot_gate);
-  return store::past::trim_records(call.server->past, {body.file, request->layer, body.snapshot, request->dir, name});
+  return store::past::trim_records(call.server->past, {body.file, request->layer, body.snapshot, request->dir, name},
+                                   [&] {
+                                     return std::ranges::any_of(call.store.open_files().sessions_of(body.file),
+                                                                [&](uint64_t user) { return user != call.session_id; });
+                                   });
 }
 
 }  // namespace
@@ -69,7 +71,7 @@ Result<void> run_restore_step(Call& call, const wire::SnapshotControlBody& body)
   switch (body.step) {
     case wire::SnapshotStep::kRevive: return revive_file(call, body);
     case wire::SnapshotStep::kWriters: return tell_writers(call);
-    case wire::SnapshotStep::kBeginRestore: return begin_restore(call);
+    case wire::SnapshotStep::kBeginRestore: return begin_restore(call, body.snapshot);
     case wire::SnapshotStep::kFindRemoved: return tell_removed_files(call, body.snapshot);
     case wire::SnapshotStep::kTrim: return trim_revived_file(call, body);
     default: return fail(EINVAL);

@@ -111,7 +111,9 @@ Result<bool> publish(Past& past, Copy copy) {
   const Keeper keeper(past, {copy.id});
   const auto need = keeper.need(RecordKey::file(copy.id));
   if (!need) return fail(need.error());
-  const bool is_current = !need->is_old() || copy.layer >= keeper.set().open().front()->number;
+  // With kAll, a restore has meanwhile removed the record of the state.
+  const bool is_current =
+      !need->is_old() || (need->kind != Need::Kind::kAll && copy.layer >= keeper.set().open().front()->number);
   const auto limit = is_current ? limit_of(past, *need) : 0;
   if (!limit) return fail(limit.error());
   copy.limit = *limit;

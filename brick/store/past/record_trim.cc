@@ -31,6 +31,17 @@ Result<bool> is_state_redundant(const Past& past, const RecordPaths& paths, cons
   return shown(recorded->attr) == shown(live.attr) && recorded->xattrs == live.xattrs;
 }
 
+// Whether an earlier layer has a record of the same name. Its snapshot would not find a handle in the later record.
+Result<bool> is_name_shadowed(const Past& past, const LayerSet& set, const RevivedFile& file) {
+  for (const auto& layer : set.between(0, file.removed_in)) {
+    const auto value =
+        read_value(past.dot, RecordPaths(layer->number, RecordKey::directory(file.dir)).names() + '/' + file.name);
+    const auto occupant = value ? decode_occupant(value->value_or(Bytes())) : fail(value.error());
+    if (!occupant || occupant->object == file.id) return occupant.map([](const auto&) { return true; });
+  }
+  return false;
+}
+
 // The record of the name becomes that of a stub which leads to this brick. Every release reads a handle from there.
 Result<void> move_handle_to_name(Past& past, Layer& layer, const RevivedFile& file, const wire::Handle& handle) {
   const std::string path = RecordPaths(layer.number, RecordKey::directory(file.dir)).names() + '/' + file.name;
@@ -47,10 +58,11 @@ Result<void> move_handle_to_name(Past& past, Layer& layer, const RevivedFile& fi
 
 }  // namespace
 
-Result<void> trim_records(Past& past, const RevivedFile& file) {
+Result<void> trim_records(Past& past, const RevivedFile& file, const std::function<bool()>& has_other_users) {
   const DiskScope below(&past.disk);
   const RootScope root;
   const Keeper keeper(past, {file.id, file.dir});
+  if (has_other_users()) return {};
   const auto newest = keeper.need(RecordKey::file(file.id));
   if (!newest) return fail(newest.error());
   const LayerSpan grave = keeper.set().between(file.removed_in, file.removed_in + 1);
@@ -73,8 +85,10 @@ Result<void> trim_records(Past& past, const RevivedFile& file) {
   auto done = *is_redundant ? remove_record(past, *newest->layer, newest->paths.state()) : Result<void>();
   if (done && newest->layer->number > file.removed_in)
     done = remove_record(past, *newest->layer, newest->paths.handle());
-  if (done && !file.dir.is_none()) done = move_handle_to_name(past, *grave.front(), file, *handle);
-  return done;
+  if (!done || file.dir.is_none()) return done;
+  return is_name_shadowed(past, keeper.set(), file).and_then([&](bool is_shadowed) {
+    return is_shadowed ? Result<void>() : move_handle_to_name(past, *grave.front(), file, *handle);
+  });
 }
 
 }  // namespace voldfs::store::past

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "brick/store/past/past.h"
@@ -17,7 +18,8 @@ struct RevivedFile {
 
 // Carries out wire::SnapshotStep::kTrim. Linking a revived file records its state and its handle, which takes up to
 // three inodes and a block. This removes what the snapshots can do without, so that an rm -rf can be undone in the
-// space that it has left. It leaves alone whatever has changed meanwhile. Any thread.
-Result<void> trim_records(Past& past, const RevivedFile& file);
+// space that it has left. It leaves alone whatever has changed meanwhile. It does nothing if `has_other_users`, which
+// it calls under the id's lock, because their writes may rely on the records. Any thread.
+Result<void> trim_records(Past& past, const RevivedFile& file, const std::function<bool()>& has_other_users);
 
 }  // namespace voldfs::store::past

@@ -6,6 +6,7 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
+#include <csignal>
 
 #include "brick/store/disk/disk.h"
 
@@ -29,6 +30,15 @@ Result<void> punch_pieces(int fd, std::span<const uint64_t> pieces) {
   return {};
 }
 
+// A process may still have mapped a descriptor that a plain brick has handed out before its first snapshot. The kernel
+// grants a write lease only to a file's sole user. Its signal about a conflict is ignored.
+Result<bool> may_be_mapped(int fd) {
+  if (disk().is_replicated()) return false;
+  if (::fcntl(fd, F_SETSIG, SIGURG) != 0) return fail_errno();
+  if (::fcntl(fd, F_SETLEASE, F_WRLCK) != 0) return errno == EAGAIN ? Result<bool>(true) : fail_errno();
+  return ::fcntl(fd, F_SETLEASE, F_UNLCK) == 0 ? Result<bool>(false) : fail_errno();
+}
+
 Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths& records) {
   struct stat file {};
   if (::fstatat(dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return unless_absent(fail_errno());
@@ -46,7 +56,9 @@ Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths
   const bool is_longer = std::max<off_t>(file.st_size, file.st_blocks * S_BLKSIZE) > needed;
   if (!is_longer && pieces->empty()) return {};
   const unique_fd fd(::openat(dot, path.c_str(), O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
-  if (!fd || (is_longer && disk().ftruncate(fd.get(), std::min(file.st_size, needed)) != 0)) return fail_errno();
+  if (!fd) return fail_errno();
+  if (const auto is_mapped = may_be_mapped(fd.get()); is_mapped != false) return is_mapped.map([](bool) {});
+  if (is_longer && disk().ftruncate(fd.get(), std::min(file.st_size, needed)) != 0) return fail_errno();
   return punch_pieces(fd.get(), *pieces);
 }
 

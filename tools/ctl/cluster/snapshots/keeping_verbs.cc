@@ -3,6 +3,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/config/snapshot_schedule.h"
+#include "brick/base/config/volume_options.h"
 #include "brick/base/text/user_text.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/volume_change.h"
@@ -25,22 +26,34 @@ constexpr const char* kSnapshotCosts =
     "the old data. On a full disk they fail with ENOSPC, as can rm. A later chmod hides nothing in .snaps. See "
     "snapshots.md.";
 
+// A brick refuses a snapshot below half of brick.min-free. This leaves it some room to fill up meanwhile.
+bool is_too_full(const status::Brick& live, uint32_t min_free_percent) {
+  constexpr uint64_t kBytesMin = uint64_t{2} << 20, kInodesMin = 128;
+  const auto is_short = [&](uint64_t free, uint64_t total, uint64_t least) {
+    return total != 0 && free < std::max(total * min_free_percent / 100, least) * 3 / 4;
+  };
+  return is_short(*live.free_bytes, *live.total_bytes, kBytesMin) ||
+         is_short(*live.free_inodes, *live.total_inodes, kInodesMin);
+}
+
 // Null: nothing is known to be in the way.
-const char* obstacle_to_snapshot(const status::Brick& live) {
+const char* obstacle_to_snapshot(const status::Brick& live, uint32_t min_free_percent) {
   if (!live.online) return "does not answer. A snapshot needs every brick, or a majority of its replicas.";
   if (*live.adopting) return "is still adopting its files. Try again later.";
   if (*live.unclean) return "is still being scrubbed. Try again later.";
   if (*live.pinned_files != 0)
     return "has files that a mount on its host writes by passthrough. Stop the programs that have them open.";
-  return nullptr;
+  return is_too_full(live, min_free_percent) ? "is full. Remove files, or add a brick and rebalance." : nullptr;
 }
 
 Explained<void> check_ready_for_snapshot(const Place& place, const std::string& name) {
   auto reading = read_cluster(place, true, name);
   const auto volumes = reading ? take_one_volume(*reading, name) : explain(reading.error());
   if (!volumes) return explain(volumes.error());
-  for (const Json& brick : volumes->at(name).at("map").at("bricks")) {
-    if (const char* obstacle = is_gone(brick) ? nullptr : obstacle_to_snapshot(reading->live(brick)))
+  const Json& map = volumes->at(name).at("map");
+  const uint32_t min_free = kMinFreeOption.in(map.value("options", OptionValues()));
+  for (const Json& brick : map.at("bricks")) {
+    if (const char* obstacle = is_gone(brick) ? nullptr : obstacle_to_snapshot(reading->live(brick), min_free))
       return explain("Nothing was changed: brick " + host_and_path(brick) + " " + obstacle);
   }
   return {};
