@@ -2,6 +2,7 @@
 interrupted one can be repeated."""
 
 import random
+import re
 import shlex
 import time
 from collections.abc import Callable
@@ -13,6 +14,7 @@ from table import FAULTS
 
 INTERRUPTED_SHARE = 0.15
 INTERRUPT_WITHIN_S = 0.4
+ADVISES_REPEATING = re.compile(r"[Tt]ry again|Give the command again")
 TRY_AGAIN_S = 40  # An administrator follows that advice for so long.
 
 
@@ -39,7 +41,7 @@ def persist(site: Site, *words: str, kill_when: Callable[[], bool] | None = None
     is_over = after(0 if site.fault or "no-management" in site.conditions else TRY_AGAIN_S)
     while True:
         answer = site.voldctl(*words, kill_when=kill_when)
-        if not answer or answer.status in DONE or "try again" not in answer.errors.lower() or is_over():
+        if not answer or answer.status in DONE or not ADVISES_REPEATING.search(answer.errors) or is_over():
             return answer
         time.sleep(POLL_S)
 

@@ -161,6 +161,8 @@ def restore(site: Site, chance: random.Random, name: str, path: str) -> None:
     if is_interrupted:
         site.voldctl(*words, kill_when=after(chance.uniform(0, 3 * INTERRUPT_WITHIN_S)))
     answer = persist(site, *words)
+    if is_interrupted and path not in site.snapshots[name].tree.names and path not in site.read(site.admin).names:
+        return expect_restored(site, site.snapshots[name].tree, path)  # A second run finds nothing left to remove.
     if answer.status not in DONE:
         if site.read(site.admin).with_numbers() == before.with_numbers():
             if not site.may_be_refused and not site.tight_quotas():
