@@ -8,8 +8,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from cluster import DONE, POLL_S, Answer
 from harness.checks import Failed, expect
-from state import DONE, POLL_S, Answer, Site
+from state import Site
 from table import FAULTS
 
 INTERRUPTED_SHARE = 0.15
@@ -20,7 +21,7 @@ TRY_AGAIN_S = 40  # An administrator follows that advice for so long.
 
 def settings(site: Site) -> dict[str, Any]:
     """Returns what only a command changes."""
-    state = site.ask("get-state")["state"]
+    state = site.cluster.ask("get-state")["state"]
     found = {"peers": sorted((peer["name"], peer["api_port"]) for peer in state["peers"]), "hooks": state["webhooks"]}
     for name, volume in state["volumes"].items():
         layout = volume["map"]
@@ -40,7 +41,7 @@ def persist(site: Site, *words: str, kill_when: Callable[[], bool] | None = None
     """Repeats a command that says to try again."""
     is_over = after(0 if site.fault or "no-management" in site.conditions else TRY_AGAIN_S)
     while True:
-        answer = site.voldctl(*words, kill_when=kill_when)
+        answer = site.cluster.voldctl(*words, kill_when=kill_when)
         if not answer or answer.status in DONE or not ADVISES_REPEATING.search(answer.errors) or is_over():
             return answer
         time.sleep(POLL_S)
@@ -56,7 +57,7 @@ def command(site: Site, chance: random.Random, *words: str, may_be_refused: bool
     shown, before = f"voldctl {shlex.join(words)}", settings(site)
     is_interrupted = chance.random() < INTERRUPTED_SHARE
     delay_s = chance.uniform(0, INTERRUPT_WITHIN_S)
-    answer = site.voldctl(*words, kill_when=after(delay_s)) if is_interrupted else None
+    answer = site.cluster.voldctl(*words, kill_when=after(delay_s)) if is_interrupted else None
     was_killed = is_interrupted and answer is None
     if answer is None or answer.status not in DONE:
         answer = persist(site, *words, kill_when=wait_until)

@@ -28,7 +28,7 @@ def pick(site: Site, chance: random.Random, machines: Iterable[Machine]) -> Mach
 
 def is_tolerated(site: Site) -> bool:
     """Whether the volume goes on without any one server."""
-    return site.is_replicated and site.copies == 3 and site.is_healthy() and not site.has_exhausted_disk()
+    return site.cluster.copies == 3 and site.cluster.is_healthy() and not site.cluster.has_exhausted_disk()
 
 
 def strike(site: Site, chance: random.Random, fault: Fault, begin: Callable[[], None], lasts: bool) -> None:
@@ -114,7 +114,7 @@ def blackout(site: Site, chance: random.Random) -> None:
     site.may_lose_writes = True
     strike(site, chance, *power_fault(site, servers), lasts=False)
     site.allow_wait(ALL_LOST_POWER_S)
-    site.await_scrubs()
+    site.cluster.await_scrubs()
     with site.probes_paused():
         site.may_lose_writes = False
         site.clear_write_errors()
@@ -141,7 +141,7 @@ def mend(site: Site, _chance: random.Random) -> None:
 @row(1, ["brick start"], unless=FAULTS)
 def kill_brick(site: Site, chance: random.Random) -> None:
     """voldmgmt starts it again. Without voldmgmt, the administrator does."""
-    disk = chance.choice(site.disks())
+    disk = chance.choice(site.cluster.disks())
     with site.outage(unless=is_tolerated(site)):
         site.kill_bricks([disk])
         if not disk.machine.daemon:
@@ -161,7 +161,7 @@ def kill_mount(site: Site, chance: random.Random) -> None:
 
 def restart(site: Site, server: Machine, while_down: Callable[[], None]) -> None:
     """Shuts a server down in order. If ok-to-stop agrees, the volume must go on."""
-    is_ok = site.voldctl("volume", "ok-to-stop", server.name).status == 0
+    is_ok = site.cluster.voldctl("volume", "ok-to-stop", server.name).status == 0
     site.note(f"restarting {server}; ok-to-stop: {is_ok}")
     with site.probes_paused([server]):
         site.disturb([server])
@@ -202,12 +202,12 @@ def start_management(site: Site, _chance: random.Random) -> None:
         if server.is_on:
             server.start_management()
     if not site.fault:
-        site.await_management(site.servers)
+        site.cluster.await_management(site.servers)
 
 
 def disks_to_fill(site: Site, chance: random.Random) -> list:
     """Returns one disk, or all of a set."""
-    disks = [disk for disk in site.disks_of(chance.choice(site.entries())) if disk.machine.is_on]
+    disks = [disk for disk in site.cluster.disks_of(chance.choice(site.cluster.entries())) if disk.machine.is_on]
     site.full_until = float("inf")
     return chance.choice((disks, disks, disks[:1], disks[-1:]))
 

@@ -4,12 +4,13 @@ import random
 import shutil
 import signal
 
+from cluster import POLL_S, TIGHT_BYTES, TIGHT_OBJECTS, VOLUME
 from commands import command
 from harness.checks import eventually, expect, run
 from harness.network import ROUTER
-from machines import API_PORT, HOME
+from machines import API_PORT, HOME, MOUNT_POINT
 from rows_bricks import DISRUPTIONS, has_spare_disks, volume
-from state import POLL_S, TIGHT_BYTES, TIGHT_OBJECTS, VOLUME, Site
+from state import Site
 from table import FAULTS, TASKS, row
 from verdicts import check_quotas, check_tree
 from work import HOMES
@@ -46,7 +47,7 @@ def homes(site: Site) -> list[str]:
 @row(1.5, ["volume quota"], refused_in=["full"], beside_work=False)
 def quota_limit(site: Site, chance: random.Random) -> None:
     """Sets a limit that nobody reaches. Quotas nest, and users move files and directories between them."""
-    if site.has_quotas or quota(site, chance, "enable"):
+    if site.cluster.has_quotas or quota(site, chance, "enable"):
         quota(site, chance, "limit-usage", chance.choice(["/", *homes(site), chance.choice(site.tree.directories())]),
               str(10 * TIGHT_BYTES))
 
@@ -66,7 +67,7 @@ def quota_tighten(site: Site, chance: random.Random) -> None:
 
 @row(0.5, needs=["quotas"], refused_in=["full"], beside_work=False)
 def quota_lift(site: Site, chance: random.Random) -> None:
-    for each in site.tight_quotas():
+    for each in site.cluster.tight_quotas():
         if each["path"] in site.tree.names:
             quota(site, chance, "limit-usage", each["path"], str(10 * TIGHT_BYTES))
             quota(site, chance, "limit-objects", each["path"], str(10 * TIGHT_OBJECTS))
@@ -98,7 +99,7 @@ def rotate_secret(site: Site, chance: random.Random) -> None:
     if not site.conditions & (DISRUPTIONS | {"heal"}):
         def has_switched() -> None:
             site.hand_out_secret()
-            status = site.ask("volume", "rotate-secret", VOLUME, "status")
+            status = site.cluster.ask("volume", "rotate-secret", VOLUME, "status")
             expect("the mounts with the previous secret", status["previous_secret_hosts"], [])
 
         eventually(has_switched, poll_s=POLL_S)
@@ -108,12 +109,14 @@ def rotate_secret(site: Site, chance: random.Random) -> None:
 
 @row(0.4, ["volume stop", "volume start"], unless=DISRUPTIONS, beside_work=False)
 def restart_volume(site: Site, chance: random.Random) -> None:
-    """The mounts stay."""
+    """The mounts stay. Their calls fail until they have noticed the start."""
     with site.probes_paused(), site.outage():
         site.disturb(site.machines)
         volume(site, chance, "stop")
         site.may_be_refused = False
         volume(site, chance, "start", "force")
+        for machine in site.machines:
+            eventually(lambda machine=machine: machine.run("stat", "-f", MOUNT_POINT), poll_s=POLL_S)
     check_tree(site, site.admin)
 
 
@@ -148,10 +151,10 @@ def webhook(site: Site, chance: random.Random) -> None:
 
 @row(0.4, ["backup", "restore"], unless=FAULTS, refused_in=TASKS)
 def backup_and_restore(site: Site, chance: random.Random) -> None:
-    before = site.options
-    site.ask("backup", f"{HOME}/backup.json")
+    before = site.cluster.options
+    site.cluster.ask("backup", f"{HOME}/backup.json")
     if volume(site, chance, "set", "user.note", "undone") and command(site, chance, "restore", f"{HOME}/backup.json"):
-        site.await_state("the options are those of the backup", lambda: site.options == before)
+        site.cluster.await_state("the options are those of the backup", lambda: site.cluster.options == before)
 
 
 @row(0.3, ["peer probe", "peer detach"], unless=DISRUPTIONS)
@@ -159,7 +162,7 @@ def witness(site: Site, chance: random.Random) -> None:
     """The distant client joins the cluster for a moment."""
     client = site.client
     client.start_management()
-    site.await_management([client])
+    site.cluster.await_management([client])
     token = run(*client.voldctl("peer", "token")).strip()
     site.may_be_refused = False
     command(site, chance, "peer", "probe", client.name, f"--token={token}", "--witness")
@@ -193,4 +196,4 @@ def move_api_port(site: Site, chance: random.Random) -> None:
         server.stop_management(signal.SIGTERM)
         server.api_port = port
         server.start_management()
-        site.await_management(site.servers)
+        site.cluster.await_management(site.servers)

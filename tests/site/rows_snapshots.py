@@ -4,11 +4,12 @@ import itertools
 import random
 import threading
 
+from cluster import DONE, VOLUME
 from commands import INTERRUPT_WITHIN_S, INTERRUPTED_SHARE, after, command, persist
 from harness.checks import Failed, expect
 from machines import HOME
 from model import Tree, is_below, parent_of, read_tree
-from state import DONE, VOLUME, Site, Snapshot
+from state import Site, Snapshot
 from table import FAULTS, row
 from verdicts import check_diff, check_list, check_snapshot, check_tree, is_automatic, known_snapshots, unless_deleted
 from work import ATOMIC_STEPS, Work
@@ -19,8 +20,8 @@ NEEDS_ROOM = ("full",)
 
 
 def listed(site: Site) -> list[str]:
-    site.look()
-    return [each["name"] for each in site.seen["snapshots"].get("snapshots", [])]
+    site.cluster.look()
+    return [each["name"] for each in site.cluster.seen["snapshots"].get("snapshots", [])]
 
 
 def delete(site: Site, chance: random.Random, name: str) -> None:
@@ -83,7 +84,7 @@ def snapshot_delete(site: Site, chance: random.Random) -> None:
 
 @row(0.3, needs=["snapshots"], unless=FAULTS)
 def snapshot_delete_all(site: Site, chance: random.Random) -> None:
-    if "snapshot.keep" in site.options:
+    if "snapshot.keep" in site.cluster.options:
         command(site, chance, "snapshot", "config", VOLUME, "keep", "off")
     if command(site, chance, "snapshot", "delete", "volume", VOLUME, is_done=lambda: not listed(site)):
         site.snapshots.clear()
@@ -159,19 +160,19 @@ def restore(site: Site, chance: random.Random, name: str, path: str) -> None:
     words = ("snapshot", "restore", f"{VOLUME}@{name}", *([path] if path != "/" else []))
     before, is_interrupted = site.tree.copy(), chance.random() < INTERRUPTED_SHARE
     if is_interrupted:
-        site.voldctl(*words, kill_when=after(chance.uniform(0, 3 * INTERRUPT_WITHIN_S)))
+        site.cluster.voldctl(*words, kill_when=after(chance.uniform(0, 3 * INTERRUPT_WITHIN_S)))
     answer = persist(site, *words)
     if is_interrupted and path not in site.snapshots[name].tree.names and path not in site.read(site.admin).names:
         return expect_restored(site, site.snapshots[name].tree, path)  # A second run finds nothing left to remove.
     if answer.status not in DONE:
         if site.read(site.admin).with_numbers() == before.with_numbers():
-            if not site.may_be_refused and not site.tight_quotas():
+            if not site.may_be_refused and not site.cluster.tight_quotas():
                 raise Failed(f"check 2: the restore of {path} is refused without cause: {answer.errors}")
             return
         if not site.fault:
             raise Failed(f"check 3: the restore of {path} has changed the tree, and then failed: {answer.errors}")
         site.mend()
-        site.await_health()
+        site.cluster.await_health()
         is_interrupted, answer = True, persist(site, *words)
         expect(f"check 3: the exit status of the repeated restore ({answer.errors})", answer.status, 0)
     expect_restored(site, site.snapshots[name].tree, path)
@@ -204,7 +205,7 @@ def restore_volume(site: Site, chance: random.Random) -> None:
 
 def check_all(site: Site) -> None:
     """Reads every snapshot, and compares each with the next."""
-    site.look()
+    site.cluster.look()
     check_list(site)
     for name in site.snapshots:
         check_snapshot(site, site.admin, name)

@@ -1,26 +1,23 @@
-"""The site: its machines, the model of its volume, and what the administrator knows of it."""
+"""The site: its machines and their faults, and the model of its volume."""
 
 import collections
 import errno
-import json
 import random
-import shlex
 import signal
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from benchmark.disk import end_processes
-from calls import HANG_ANYWAY_S, Watch, start_lane
+from calls import Watch, start_lane
+from cluster import DONE, POLL_S, VOLUME, Cluster
 from findings import Findings
 from harness.builds import Build
-from harness.checks import Failed, eventually, expect, run
+from harness.checks import eventually, run
 from harness.network import Link, Network
 from machines import MOUNT_POINT, Disk, Machine
 from model import PROBES, Timer, Tree, read_tree
@@ -28,14 +25,7 @@ from probes import Probe
 from shapes import SERVERS, Shape
 from work import HOMES, Work
 
-VOLUME = "vol"
-DONE = (0, 3)
-POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
-BACKGROUND_S = 150  # for a heal, a rebalance or a count
-FULL_SHARE = 0.15  # A disk with less than this free is nearly full.
-EXHAUSTED_SHARE = 0.03
 LACK_LINGERS_S = 10  # A brick may take so long to notice that there is room again.
-TIGHT_BYTES, TIGHT_OBJECTS = 1 << 30, 100_000  # Client work cannot reach a higher limit.
 FILES_PER_HOME = 50
 TUNED_BYTES = 8 << 20
 DEAD_MOUNT_GRACE_S = 20  # A brick that restarts waits so long for a mount that is dead.
@@ -59,13 +49,6 @@ class Fault:
     mend: Callable[[], None]
 
 
-@dataclass
-class Answer:
-    status: int
-    body: Any
-    errors: str
-
-
 class Site:
     def __init__(self, work: Path, shape: Shape, build: Build, old_build: Build | None, findings: Findings) -> None:
         self.work, self.shape, self.build, self.findings = work, shape, build, findings
@@ -85,7 +68,7 @@ class Site:
         self.may_be_refused = False  # The row that runs may be refused.
         self.user: Machine | None = None  # Client work runs there, beside the row.
         self.user_stops = threading.Event()
-        self.seen: dict[str, Any] = {}
+        self.cluster = Cluster(self)
 
         network = Network(shape.seed)
         hosts = [network.add_host(f"server{number}", Link.parse(shape.servers)) for number in range(1, SERVERS + 1)]
@@ -110,16 +93,16 @@ class Site:
         for server in self.servers:
             server.start_management()
         for server in self.servers[1:]:
-            self.await_management([first, server])
+            self.cluster.await_management([first, server])
             token = run(*server.voldctl("peer", "token")).strip()
             run(*first.voldctl("peer", "probe", server.name, f"--token={token}"), statuses=DONE)
-        self.await_management(self.servers)
+        self.cluster.await_management(self.servers)
         count = self.shape.sets * (1 if self.shape.kind == "plain" else 3)
         bricks = [self.new_disk(self.servers[number % SERVERS]).brick for number in range(count)]
         kind = {"plain": (), "replica": ("replica", "3"), "arbiter": ("replica", "3", "arbiter", "1")}[self.shape.kind]
-        self.ask("volume", "create", VOLUME, *kind, *bricks)
-        self.ask("volume", "start", VOLUME)
-        self.await_health()
+        self.cluster.ask("volume", "create", VOLUME, *kind, *bricks)
+        self.cluster.ask("volume", "start", VOLUME)
+        self.cluster.await_health()
         self.hand_out_secret()
         for machine in self.machines:
             self.mount(machine)
@@ -226,7 +209,7 @@ class Site:
         self.is_serving = unless
         begun = time.monotonic()
         yield
-        self.await_service()
+        self.cluster.await_service()
         if not unless and begun < self.dead_mount_until:
             self.allow_wait(DEAD_MOUNT_GRACE_S)
         self.is_serving = True
@@ -237,16 +220,16 @@ class Site:
             fault.mend()
             self.disturbances.update(fault.victims)
             self.fault = None
-            self.await_service()
+            self.cluster.await_service()
             if self.has_management:
-                self.await_management(self.servers)
+                self.cluster.await_management(self.servers)
 
     def boot(self, servers: list[Machine]) -> None:
         for server in servers:
             server.boot()
             if self.has_management:
                 server.start_management()
-        for disk in self.disks() if not self.has_management else ():
+        for disk in self.cluster.disks() if not self.has_management else ():
             if disk.machine in servers:
                 run(*disk.machine.voldctl("brick", "start", f"{disk.directory}/brick"))
         for server in servers:
@@ -262,13 +245,6 @@ class Site:
                 disk.remove_ballast()
         self.full_until = min(self.full_until, time.monotonic() + LACK_LINGERS_S)
 
-    def await_scrubs(self) -> None:
-        """After a power cut, listings are complete only when the scrubs have ended."""
-        def have_ended() -> bool:
-            return not any(brick.get("unclean") for brick in self.ask("volume", "status", VOLUME)["bricks"].values())
-
-        self.await_state("the scrubs end", have_ended)
-
     def clear_write_errors(self) -> None:
         """A mount reports a write that a power cut has lost at the next fsync of the file."""
         for probe in self.probes:
@@ -276,7 +252,7 @@ class Site:
                 probe.step()
 
     def forget_unlisted_snapshots(self) -> None:
-        listed = {each["name"] for each in self.seen["snapshots"].get("snapshots", [])}
+        listed = {each["name"] for each in self.cluster.seen["snapshots"].get("snapshots", [])}
         self.snapshots = {name: each for name, each in self.snapshots.items() if name in listed}
 
     # Client work
@@ -290,159 +266,16 @@ class Site:
     def read(self, machine: Machine, top: str = "/") -> Tree:
         return read_tree(self.root(machine), self.timer(machine), top)
 
-    def may_be_full(self) -> bool:
-        return time.monotonic() < self.full_until or self.has_full_disk()
-
-    def excuses(self, error: OSError) -> bool:
-        return (error.errno == errno.ENOSPC and self.may_be_full()
-                or error.errno == errno.EDQUOT and time.monotonic() < self.tight_until)
-
-    # What voldctl says
-
-    def voldctl(self, *words: str, kill_when: Callable[[], bool] | None = None, keep_as: str = "") -> Answer | None:
-        """Returns None if the command was killed."""
-        self.note(f"{self.admin}: voldctl {shlex.join(words)}")
-        with subprocess.Popen(self.admin.voldctl("--json", *words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, text=True) as process:
-            hang = threading.Timer(HANG_ANYWAY_S, self.findings.abort, [f"voldctl {shlex.join(words)} hangs"])
-            hang.start()
-            try:
-                while True:
-                    try:
-                        output, errors = process.communicate(timeout=0.01 if kill_when else None)
-                        break
-                    except subprocess.TimeoutExpired:
-                        if kill_when and kill_when():
-                            process.kill()
-            finally:
-                hang.cancel()
-        if keep_as:
-            (self.work / keep_as).write_text(output)
-        if process.returncode != 0:
-            self.note(f"voldctl {shlex.join(words[:4])} has ended with {process.returncode}: {errors.strip()}")
-        if kill_when and process.returncode == -signal.SIGKILL:
-            return None
-        if process.returncode not in (0, 1, 3):
-            raise Failed(f"voldctl {shlex.join(words)} has ended with {process.returncode}: {errors}")
-        if not output.startswith("{"):
-            self.findings.add(f"voldctl --json {shlex.join(words)} has printed more than JSON: {output[:200]}")
-            output = output[output.find("\n{"):]
-        return Answer(process.returncode, json.loads(output), errors.strip())
-
-    def ask(self, *words: str) -> Any:
-        """Runs a command that must not fail."""
-        answer = self.voldctl(*words)
-        if answer.status not in DONE:
-            raise Failed(f"voldctl {shlex.join(words)} has failed: {answer.errors}")
-        return answer.body
-
-    def look(self) -> None:
-        """Asks the cluster for its state. While a fault lasts, a part that gets no answer stays as it was."""
-        questions = {"info": ("volume", "info", VOLUME), "heal": ("volume", "heal", VOLUME, "info"),
-                     "task": ("volume", "status", VOLUME, "tasks"), "snapshots": ("snapshot", "list", VOLUME),
-                     "quotas": ("volume", "quota", VOLUME, "list")}
-        self.seen["info"] = self.ask(*questions.pop("info"))
-        is_moot = {"heal": not self.is_replicated, "snapshots": "features.snapshots" not in self.options,
-                   "quotas": not self.has_quotas, "task": "task" not in self.map}
-        with ThreadPoolExecutor() as pool:
-            answers = {name: pool.submit(self.voldctl, *questions[name]) for name in questions if not is_moot[name]}
-        for name in questions:
-            answer = answers[name].result() if name in answers else Answer(0, {}, "")
-            if answer.status in DONE:
-                self.seen[name] = answer.body
-            elif not self.fault and name not in ("snapshots", "quotas"):
-                raise Failed(f"voldctl {shlex.join(questions[name])} has failed: {answer.errors}")
-        if self.tight_quotas():
+    def note_quotas(self) -> None:
+        """Call this after Cluster.look()."""
+        if self.cluster.tight_quotas():
             self.tight_until = float("inf")
         else:
             self.tight_until = min(self.tight_until, time.monotonic() + LACK_LINGERS_S)
 
-    @property
-    def map(self) -> dict:
-        return self.seen["info"]["volumes"][VOLUME]["map"]
+    def may_be_full(self) -> bool:
+        return time.monotonic() < self.full_until or self.cluster.has_full_disk()
 
-    @property
-    def options(self) -> dict[str, str]:
-        return self.map.get("options", {})
-
-    @property
-    def has_quotas(self) -> bool:
-        return self.map.get("quotas", {}).get("enabled", False)
-
-    @property
-    def quotas(self) -> list[dict]:
-        return self.seen.get("quotas", {}).get("quotas", [])
-
-    def tight_quotas(self) -> list[dict]:
-        return [quota for quota in self.quotas if (quota["bytes"]["hard_limit"] or TIGHT_BYTES) < TIGHT_BYTES
-                or (quota["objects"]["hard_limit"] or TIGHT_OBJECTS) < TIGHT_OBJECTS]
-
-    @property
-    def task(self) -> dict:
-        """The latest rebalance or removal, or nothing."""
-        return next(iter(self.seen["task"].get("tasks", {}).get(VOLUME, [])), {})
-
-    def entries(self) -> list[dict]:
-        """Returns the bricks or replica sets that the volume has now."""
-        return [brick for brick in self.map["bricks"] if brick["state"] != "gone"]
-
-    def disks_of(self, entry: dict, with_arbiter: bool = True) -> list[Disk]:
-        disks = {disk.brick: disk for server in self.servers for disk in server.disks}
-        return [disks[f"{each['node']}:{each['path']}"] for each in entry.get("replicas") or [entry]
-                if with_arbiter or not each.get("witness")]
-
-    def disks(self) -> list[Disk]:
-        return [disk for entry in self.entries() for disk in self.disks_of(entry)]
-
-    def has_full_disk(self) -> bool:
-        try:
-            return any(disk.free_share() < FULL_SHARE for disk in self.disks() if disk.machine.is_on)
-        except OSError:  # Another thread is switching the machine off.
-            return "full" in self.conditions
-
-    def has_exhausted_disk(self) -> bool:
-        """A replica on such a disk may leave its set at any time."""
-        return any(disk.free_share() < EXHAUSTED_SHARE for disk in self.disks() if disk.machine.is_on)
-
-    @property
-    def copies(self) -> int:
-        """The bricks of a set, with the arbiter."""
-        return min(len(entry.get("replicas") or [entry]) for entry in self.entries())
-
-    @property
-    def is_replicated(self) -> bool:
-        return any(entry.get("replicas") for entry in self.entries())
-
-    @property
-    def sets(self) -> list[dict]:
-        return self.seen["heal"].get("sets", [])
-
-    def is_healthy(self) -> bool:
-        return all(each["state"] == "healthy" and not any(replica["leaving"] for replica in each["replicas"])
-                   for each in self.sets)
-
-    def await_state(self, what: str, is_reached: Callable[[], bool]) -> None:
-        def check() -> None:
-            self.look()
-            if not is_reached():
-                raise Failed(f"not within {BACKGROUND_S} s: {what}")
-
-        eventually(check, BACKGROUND_S, POLL_S)
-
-    def are_bricks_up(self) -> bool:
-        return all(brick["online"] for brick in self.ask("volume", "status", VOLUME)["bricks"].values())
-
-    def await_service(self) -> None:
-        self.await_state("every brick is up, and every set serves",
-                         lambda: all(each["state"] != "down" for each in self.sets) and self.are_bricks_up())
-
-    def await_health(self) -> None:
-        self.await_state("every brick is up and in sync", lambda: self.is_healthy() and self.are_bricks_up())
-
-    def await_management(self, servers: list[Machine]) -> None:
-        def has_majority(server: Machine) -> None:
-            about = json.loads(run(*server.voldctl("--json", "volume", "list")))["about"]
-            expect(f"(quorum, from_files) on {server}", (about["quorum"], about["from_files"]), (True, False))
-
-        for server in servers:
-            eventually(lambda server=server: has_majority(server), poll_s=POLL_S / 2)
+    def excuses(self, error: OSError) -> bool:
+        return (error.errno == errno.ENOSPC and self.may_be_full()
+                or error.errno == errno.EDQUOT and time.monotonic() < self.tight_until)

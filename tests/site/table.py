@@ -25,7 +25,11 @@ class Condition:
 
 def lasting_fault(name: str, *causes: str) -> Condition:
     return Condition(lambda site: site.fault is not None and site.fault.condition == name, causes, ("mend",), 4,
-                     FAULTS | {"heal"}, frozenset({"heal"}), lambda site: site.is_replicated and site.copies == 3)
+                     FAULTS | {"heal"}, frozenset({"heal"}), lambda site: site.cluster.copies == 3)
+
+
+def is_rebalancing(site: Site) -> bool:
+    return site.cluster.task.get("state") == "in progress" and site.cluster.task["kind"] != "remove-brick"
 
 
 def is_at_limit(quota: dict) -> bool:
@@ -37,13 +41,15 @@ FAULTS = frozenset({"server-down", "bad-link", "slow-disk"})
 TASKS = frozenset({"rebalance", "leaving"})
 OUTAGES = FAULTS | {"heal", "no-management"}  # Any command may be refused in these.
 CONDITIONS = {
-    "rebalance": Condition(lambda site: site.task.get("state") == "in progress" and site.task["kind"] != "remove-brick",
-                           ("rebalance-start",), ("rebalance-wait",), 8, TASKS, TASKS | OUTAGES - {"heal"}),
-    "leaving": Condition(lambda site: any(entry["state"] == "leaving" for entry in site.entries()),
+    "rebalance": Condition(is_rebalancing, ("rebalance-start",), ("rebalance-wait",), 8, TASKS,
+                           TASKS | OUTAGES - {"heal"}),
+    "leaving": Condition(lambda site: any(entry["state"] == "leaving" for entry in site.cluster.entries()),
                          ("remove-brick-start",), ("remove-brick-commit",), 8, TASKS, TASKS | OUTAGES - {"heal"}),
-    "heal": Condition(lambda site: not site.fault and not site.is_healthy(), ("new-disk",), ("heal-wait",), 4, FAULTS),
-    "full": Condition(Site.has_full_disk, ("fill-space", "fill-inodes"), ("free-disks",), 12, frozenset({"old"})),
-    "quota": Condition(lambda site: any(map(is_at_limit, site.quotas)), ("quota-tighten",), ("quota-lift",), 12,
+    "heal": Condition(lambda site: not site.fault and not site.cluster.is_healthy(), ("new-disk",), ("heal-wait",),
+                      4, FAULTS),
+    "full": Condition(lambda site: site.cluster.has_full_disk(), ("fill-space", "fill-inodes"), ("free-disks",), 12,
+                      frozenset({"old"})),
+    "quota": Condition(lambda site: any(map(is_at_limit, site.cluster.quotas)), ("quota-tighten",), ("quota-lift",), 12,
                        hindered_by=frozenset({"no-management"})),
     "snapshots": Condition(lambda site: bool(site.snapshots), ("snapshot-create",), ("snapshot-delete-all",)),
     # A server cannot go back to the previous release, so only the site's shape causes this one.
@@ -55,10 +61,10 @@ CONDITIONS = {
     "no-management": Condition(lambda site: not site.has_management, ("kill-management",), ("start-management",), 6),
     "clock": Condition(lambda site: any(machine.clock_offset_s for machine in site.machines), ("step-clock",),
                        ("set-clock",), 20, is_paired=False),
-    "several-sets": Condition(lambda site: len(site.entries()) > 1, ("add-brick",), hindered_by=OUTAGES,
+    "several-sets": Condition(lambda site: len(site.cluster.entries()) > 1, ("add-brick",), hindered_by=OUTAGES,
                               is_paired=False),
-    "quotas": Condition(lambda site: site.has_quotas, ("quota-limit",), hindered_by=OUTAGES, is_paired=False),
-    "replicas": Condition(lambda site: site.is_replicated, (), is_paired=False),
+    "quotas": Condition(lambda site: site.cluster.has_quotas, ("quota-limit",), hindered_by=OUTAGES, is_paired=False),
+    "replicas": Condition(lambda site: site.cluster.is_replicated, (), is_paired=False),
 }
 
 

@@ -11,12 +11,13 @@ import rows_clients  # noqa: F401
 import rows_faults
 import rows_settings  # noqa: F401
 import rows_snapshots
+from cluster import VOLUME
 from findings import Findings
 from harness.builds import Build
 from harness.checks import Failed, eventually, expect
 from planner import Pair, Planner, pairs_of
 from shapes import Action, Shape, save_list
-from state import VOLUME, Site
+from state import Site
 from table import ROWS, observe
 from verdicts import check_bricks, check_list, check_no_crash, check_quotas, check_tree
 from work import ALL_STEPS, Work
@@ -57,8 +58,8 @@ class Trial:
         return 1 if self.findings.count else 0
 
     def keep_evidence(self) -> None:
-        self.site.voldctl("status", keep_as="status.json")
-        self.site.voldctl("volume", "status", VOLUME, keep_as="bricks.json")
+        self.site.cluster.voldctl("status", keep_as="status.json")
+        self.site.cluster.voldctl("volume", "status", VOLUME, keep_as="bricks.json")
 
     def tell(self, text: str) -> None:
         print(f"{time.monotonic() - self.site.begun:6.1f} {text}", flush=True)
@@ -72,7 +73,8 @@ class Trial:
             yield action
 
     def look(self) -> None:
-        self.site.look()
+        self.site.cluster.look()
+        self.site.note_quotas()
         check_list(self.site)
         observe(self.site)
 
@@ -123,15 +125,15 @@ class Trial:
         rows_faults.set_clock(site, chance)
         if not site.has_management:
             rows_faults.start_management(site, chance)
-        site.await_health()
+        site.cluster.await_health()
         site.release(site.machines)
         self.look()
-        if "snapshot.keep" in site.options:
-            site.ask("snapshot", "config", VOLUME, "keep", "off")
+        if "snapshot.keep" in site.cluster.options:
+            site.cluster.ask("snapshot", "config", VOLUME, "keep", "off")
         rows_snapshots.check_all(site)
         if "leaving" in site.conditions:
             rows_bricks.remove_brick_commit(site, chance)
-        site.await_state("the rebalance ends", lambda: site.task.get("state") != "in progress")
+        site.cluster.await_state("the rebalance ends", lambda: site.cluster.task.get("state") != "in progress")
         self.look()
         self.tell("the last checks")
         for machine in site.machines:
@@ -140,8 +142,9 @@ class Trial:
         with site.probes_paused():
             for machine in site.machines:
                 machine.unmount()
-        site.await_health()
-        site.ask("volume", "stop", VOLUME)
-        eventually(lambda: expect("the running bricks", [disk.brick for disk in site.disks() if disk.brick_pid()], []))
+        site.cluster.await_health()
+        site.cluster.ask("volume", "stop", VOLUME)
+        disks = site.cluster.disks()
+        eventually(lambda: expect("the running bricks", [disk.brick for disk in disks if disk.brick_pid()], []))
         check_no_crash(site)
         check_bricks(site)

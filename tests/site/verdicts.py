@@ -5,11 +5,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from cluster import DONE, POLL_S, VOLUME
 from harness.checks import Failed, eventually, expect, run
 from machines import MIB, Machine
 from model import Tree, expect_diff, read_tree
 from quota.quota_site import SLACK, expect_between, walk
-from state import DONE, POLL_S, VOLUME, Site, Snapshot
+from state import Site, Snapshot
 
 CRASH = re.compile(r"brick_died .*signal=(?!9\b|15\b)|CHECK failed|terminate called")
 
@@ -32,7 +33,7 @@ def is_automatic(name: str) -> bool:
 
 def check_list(site: Site) -> None:
     """Compares the snapshots that Site.look() has found with the model, and takes in those of the schedule."""
-    answer = site.seen.get("snapshots", {})
+    answer = site.cluster.seen.get("snapshots", {})
     if not answer.get("about", {}).get("complete"):
         return
     listed = {each["name"]: each for each in answer["snapshots"]}
@@ -47,8 +48,8 @@ def unless_deleted(site: Site, *names: str) -> Iterator[None]:
     try:
         yield
     except (OSError, Failed) as error:
-        site.look()
-        listed = {each["name"] for each in site.seen["snapshots"]["snapshots"]}
+        site.cluster.look()
+        listed = {each["name"] for each in site.cluster.seen["snapshots"]["snapshots"]}
         if not any(is_automatic(name) and name not in listed for name in names):
             raise Failed(f"check 2: snapshot {' and '.join(names)}: {error}") from error
 
@@ -77,7 +78,7 @@ def known_snapshots(site: Site) -> list[str]:
 
 def check_diff(site: Site, older: str, newer: str) -> None:
     with unless_deleted(site, older, newer):
-        answer = site.voldctl("snapshot", "diff", f"{VOLUME}@{older}", f"{VOLUME}@{newer}")
+        answer = site.cluster.voldctl("snapshot", "diff", f"{VOLUME}@{older}", f"{VOLUME}@{newer}")
         if answer.status in DONE:
             expect_diff(site.snapshots[older].tree, site.snapshots[newer].tree, answer.body["changes"])
         elif site.fault is None:
@@ -87,7 +88,7 @@ def check_diff(site: Site, older: str, newer: str) -> None:
 def check_quotas(site: Site) -> None:
     """REQUIRES: no file is held open, and nothing is moving."""
     def equal_walks() -> None:
-        answer = site.ask("volume", "quota", VOLUME, "list")
+        answer = site.cluster.ask("volume", "quota", VOLUME, "list")
         expect("check 5: the quotas' doubts", [answer[key] for key in ("silent", "counting")], [[], False])
         for quota in answer["quotas"]:
             path = quota["path"]
@@ -100,7 +101,7 @@ def check_quotas(site: Site) -> None:
                            [each for each in found if each.st_ino not in shared], found,
                            MIB if site.shape.fs == "xfs" else SLACK)  # xfs allocates blocks ahead of a write.
 
-    if site.has_quotas:
+    if site.cluster.has_quotas:
         with site.probes_paused():
             eventually(equal_walks, poll_s=POLL_S)
 
@@ -108,11 +109,11 @@ def check_quotas(site: Site) -> None:
 def check_bricks(site: Site) -> None:
     """REQUIRES: the volume is stopped."""
     bricks = []
-    for number, disk in enumerate(site.disks()):
+    for number, disk in enumerate(site.cluster.disks()):
         run("mount", "--mkdir", disk.device, site.work / f"disks/{number}")
         bricks.append(site.work / f"disks/{number}/brick")
     try:
-        run(site.build.bin / "voldcheck", *(["--compare"] if site.is_replicated else []), *bricks)
+        run(site.build.bin / "voldcheck", *(["--compare"] if site.cluster.is_replicated else []), *bricks)
     except Failed as error:
         raise Failed(f"check 5: {error}") from error
 
