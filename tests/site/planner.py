@@ -11,6 +11,7 @@ from table import CONDITIONS, ROWS, Row
 
 Pair = tuple[str, str]
 AIMED_SHARE = 0.35  # of the choices begin with a pair, and bring about its condition
+SNAPSHOT_SHARE = 0.25  # Most sites have snapshots most of the time.
 NEW_PAIR_WEIGHT = 1.5
 PREPARATIONS_MAX = 5
 
@@ -41,8 +42,10 @@ class Planner:
                        if 0 < CONDITIONS[name].span < self.ages[name] * self.chance.uniform(0.6, 1.4)]
             if overdue:
                 name = self.chance.choice(overdue)
-                self.ages[name] = 0  # Its cure may be refused for now.
-                rows = self.way_to(ROWS[CONDITIONS[name].cures[0]])
+                self.ages[name] //= 3  # Its cure may fail for now.
+                rows = self.way_to(ROWS[self.chance.choice(CONDITIONS[name].cures)])
+            elif "snapshots" not in self.site.conditions and self.chance.random() < SNAPSHOT_SHARE:
+                rows = iter([ROWS["snapshot-create"]])
             elif self.chance.random() < AIMED_SHARE and (pair := self.pair_to_aim_at()):
                 rows = self.way_to(ROWS[pair[0]], pair[1])
             else:
@@ -81,7 +84,8 @@ class Planner:
         present = self.site.conditions
         missing = [name for name in (*sorted(goal.needs), *wanted) if name not in present]
         unwanted = goal.unless.union(*(CONDITIONS[name].hindered_by for name in missing)) & present
-        choices = [CONDITIONS[name].cures for name in sorted(unwanted)] + [CONDITIONS[name].causes for name in missing]
+        choices = [CONDITIONS[name].cures[:1] for name in sorted(unwanted)]
+        choices += [CONDITIONS[name].causes for name in missing]
         rows = [ROWS[name] for name in (choices[0] if choices else ()) if ROWS[name].when(self.site)]
         if not rows or depth > PREPARATIONS_MAX:
             return None

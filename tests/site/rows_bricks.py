@@ -100,7 +100,7 @@ def rebalance_wait(site: Site, chance: random.Random) -> None:
         volume(site, chance, "rebalance", "stop", may_be_refused=True)
 
 
-@row(2, ["volume remove-brick"], needs=["several-sets"], unless=["leaving"], refused_in=TASKS | {"full"})
+@row(1, ["volume remove-brick"], needs=["several-sets"], unless=["leaving"], refused_in=TASKS | {"full"})
 def remove_brick_start(site: Site, chance: random.Random) -> None:
     volume(site, chance, "remove-brick", *names(site.cluster.disks_of(chance.choice(site.cluster.entries()))), "start")
 

@@ -46,11 +46,17 @@ def take(site: Site, chance: random.Random) -> str | None:
     return name
 
 
-@row(6, ["snapshot create"], refused_in=NEEDS_ROOM, beside_work=False)
+def compare_with_previous(site: Site, name: str | None) -> None:
+    names = known_snapshots(site)
+    if name in names[1:]:
+        check_diff(site, names[names.index(name) - 1], name)
+
+
+@row(4, ["snapshot create"], refused_in=NEEDS_ROOM, beside_work=False)
 def snapshot_create(site: Site, chance: random.Random) -> None:
     while len(site.snapshots) >= SNAPSHOTS_MAX and not site.fault:
         delete(site, chance, chance.choice(list(site.snapshots)))
-    take(site, chance)
+    compare_with_previous(site, take(site, chance))
 
 
 @row(2, refused_in=NEEDS_ROOM, beside_work=False, when=lambda site: len(site.snapshots) < SNAPSHOTS_MAX)
@@ -75,6 +81,7 @@ def snapshot_under_load(site: Site, chance: random.Random) -> None:
         site.snapshots[name].tree = min(trees, key=lambda tree: len(tree.with_links().items() ^ found.items()))
         expect(f"check 2: snapshot {name}, and the nearest of {len(trees)} trees", found,
                site.snapshots[name].tree.with_links())
+        compare_with_previous(site, name)
 
 
 @row(2, ["snapshot delete"], needs=["snapshots"])
@@ -97,7 +104,7 @@ def snapshot_schedule(site: Site, chance: random.Random) -> None:
     command(site, chance, "snapshot", "config", VOLUME, "keep", chance.choice(("2x30s", "1x1h", "off")))
 
 
-@row(3, ["snapshot diff"], needs=["snapshots"], refused_in=NEEDS_ROOM, beside_work=False)
+@row(2, ["snapshot diff"], needs=["snapshots"], refused_in=NEEDS_ROOM, beside_work=False)
 def snapshot_diff(site: Site, chance: random.Random) -> None:
     if len(known_snapshots(site)) < 2 or chance.random() < 0.5:
         snapshot_create(site, chance)
@@ -184,7 +191,7 @@ def restorable(site: Site) -> list[str]:
     return [name for name in known_snapshots(site) if not is_automatic(name)]
 
 
-@row(4, ["snapshot restore"], needs=["snapshots"], when=lambda site: bool(restorable(site)), refused_in=NEEDS_ROOM,
+@row(6, ["snapshot restore"], needs=["snapshots"], when=lambda site: bool(restorable(site)), refused_in=NEEDS_ROOM,
      beside_work=False)
 def restore_path(site: Site, chance: random.Random) -> None:
     name = chance.choice(restorable(site))
@@ -195,7 +202,7 @@ def restore_path(site: Site, chance: random.Random) -> None:
         restore(site, chance, name, chance.choices(paths, [len(old.below(path)) + 1 for path in paths])[0])
 
 
-@row(2, needs=["snapshots"], when=lambda site: bool(restorable(site)), refused_in=NEEDS_ROOM, beside_work=False)
+@row(4, needs=["snapshots"], when=lambda site: bool(restorable(site)), refused_in=NEEDS_ROOM, beside_work=False)
 def restore_volume(site: Site, chance: random.Random) -> None:
     with site.probes_paused():
         for probe in site.probes:

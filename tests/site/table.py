@@ -15,7 +15,7 @@ class Condition:
 
     holds: Callable[[Site], bool]
     causes: tuple[str, ...]  # the rows that bring it about
-    cures: tuple[str, ...] = ()  # the rows that end it
+    cures: tuple[str, ...] = ()  # the rows that end it, the surest first
     span: int = 0  # It is ended after about so many actions. With 0 it is left alone.
     excludes: frozenset[str] = frozenset()  # the conditions that cannot hold beside it
     hindered_by: frozenset[str] = frozenset()  # the conditions in which its causes fail
@@ -44,11 +44,11 @@ CONDITIONS = {
     "rebalance": Condition(is_rebalancing, ("rebalance-start",), ("rebalance-wait",), 8, TASKS,
                            TASKS | OUTAGES - {"heal"}),
     "leaving": Condition(lambda site: any(entry["state"] == "leaving" for entry in site.cluster.entries()),
-                         ("remove-brick-start",), ("remove-brick-commit",), 8, TASKS, TASKS | OUTAGES - {"heal"}),
+                         ("remove-brick-start",), ("remove-brick-commit",), 11, TASKS, TASKS | OUTAGES - {"heal"}),
     "heal": Condition(lambda site: not site.fault and not site.cluster.is_healthy(), ("new-disk",), ("heal-wait",),
                       4, FAULTS),
-    "full": Condition(lambda site: site.cluster.has_full_disk(), ("fill-space", "fill-inodes"), ("free-disks",), 12,
-                      frozenset({"old"})),
+    "full": Condition(lambda site: site.cluster.has_full_disk(), ("fill-space", "fill-inodes"),
+                      ("free-disks", "rebalance-start"), 8, frozenset({"old"})),
     "quota": Condition(lambda site: any(map(is_at_limit, site.cluster.quotas)), ("quota-tighten",), ("quota-lift",), 12,
                        hindered_by=frozenset({"no-management"})),
     "snapshots": Condition(lambda site: bool(site.snapshots), ("snapshot-create",), ("snapshot-delete-all",)),

@@ -155,7 +155,7 @@ Result<void> Keeper::bury(const Id& id, bool is_moved) {
   return need(RecordKey::file(id)).and_then([&](const Need& found) { return bury(id, is_moved, found); });
 }
 
-Result<void> Keeper::bury(const Id& id, bool is_moved, const Need& need) {
+Result<void> Keeper::bury(const Id& id, bool is_moved, const Need& need, bool is_closing) {
   const RootScope root;
   const std::string path = transit_path(id, is_moved);
   struct stat file {};
@@ -163,7 +163,7 @@ Result<void> Keeper::bury(const Id& id, bool is_moved, const Need& need) {
   // With a second link it still has its name: the rename that was to replace it has not happened.
   if (!need.is_old() || file.st_nlink > 1) return result_of(disk().unlinkat(past_.dot, path.c_str(), 0));
   if (auto marked = set_id_at(past_.dot, path.c_str(), is_moved ? kMovedId : kRemovedId); !marked) return marked;
-  if (need.kind == Need::Kind::kButState) trim_removed_file(past_.dot, path, need.paths);
+  if (need.kind == Need::Kind::kButState) trim_removed_file(past_.dot, path, need.paths, is_closing);
   if (::fstatat(past_.dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
   return past_.records.rename(path, *need.layer, need.paths.gone()).map([&] {
     need.layer->add({file.st_blocks * S_BLKSIZE, 1});

@@ -71,7 +71,8 @@ class Keeper {
   // Takes it from there into its layer, without the data that no snapshot reads, or removes it if none needs it. After
   // a failure it is still there.
   Result<void> bury(const Id& id, bool is_moved);
-  Result<void> bury(const Id& id, bool is_moved, const Need& need);
+  // `is_closing`: the file has had no name, and the brick still has its last descriptor.
+  Result<void> bury(const Id& id, bool is_moved, const Need& need, bool is_closing = false);
 
  private:
   Result<void> put(const Need& need, const std::string& path, std::span<const std::byte> value);

@@ -126,7 +126,7 @@ Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const
   }
   if (!held) return held.error().code == EPERM ? held : or_give_up(held).and_then(run);
   const auto done = is_unlink ? Result<void>() : result_of(call());
-  const auto buried = keeper.bury(id, KeepingScope::is_move(), *need);
+  const auto buried = keeper.bury(id, KeepingScope::is_move(), *need, is_nameless);
   // The snapshots read the file in transit until finish_removals() succeeds.
   if (buried || !past::is_lasting(buried.error(), past_->dot)) return done;
   return or_give_up(buried).and_then([&] {
@@ -144,15 +144,15 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
   const bool is_own = entry->parent.is_none() && entry->inode().is_none();
   if (is_own || ((flags & AT_REMOVEDIR) && !entry->is_directory())) return call();
   Keeper keeper(*past_, {entry->parent, entry->inode()});
-  const auto unlink = [&] {
+  const auto remove_name = [&] {
     return or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
   };
-  auto done = unlink();
+  auto done = remove_name();
   struct stat file {};
   if (done == fail(ENOSPC) && ::fstatat(dir, path, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
       keeper.need(entry->key()).value_or(past::Need()).is_outgrown_by(file)) {
     const KeepingScope below_floor({.is_move = KeepingScope::is_move()});
-    done = unlink();
+    done = remove_name();
   }
   keeper.forget_if_absent(*entry);
   return returned_for(done);

@@ -39,7 +39,7 @@ Result<bool> may_be_mapped(int fd) {
   return ::fcntl(fd, F_SETLEASE, F_UNLCK) == 0 ? Result<bool>(false) : fail_errno();
 }
 
-Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths& records) {
+Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths& records, bool is_closing) {
   struct stat file {};
   if (::fstatat(dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return unless_absent(fail_errno());
   if (!S_ISREG(file.st_mode) || file.st_blocks == 0) return {};
@@ -57,15 +57,16 @@ Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths
   if (!is_longer && pieces->empty()) return {};
   const unique_fd fd(::openat(dot, path.c_str(), O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   if (!fd) return fail_errno();
-  if (const auto is_mapped = may_be_mapped(fd.get()); is_mapped != false) return is_mapped.map([](bool) {});
+  if (const auto is_mapped = is_closing ? false : may_be_mapped(fd.get()); is_mapped != false)
+    return is_mapped.map([](bool) {});
   if (is_longer && disk().ftruncate(fd.get(), std::min(file.st_size, needed)) != 0) return fail_errno();
   return punch_pieces(fd.get(), *pieces);
 }
 
 }  // namespace
 
-void trim_removed_file(int dot, const std::string& path, const RecordPaths& records) {
-  if (const auto trimmed = trim_to_records(dot, path, records); !trimmed)
+void trim_removed_file(int dot, const std::string& path, const RecordPaths& records, bool is_closing) {
+  if (const auto trimmed = trim_to_records(dot, path, records, is_closing); !trimmed)
     spdlog::warn("snapshot_file_not_trimmed path={} error={}", path, trimmed.error().code);
 }
 
