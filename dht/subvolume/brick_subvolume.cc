@@ -61,7 +61,12 @@ class BrickSubvolume final : public Subvolume {
   Result<std::string> probe_map() override {
     const auto brick = borrow();
     if (!brick) return fail(ENOTCONN);
-    const auto text = client::ask(brick->address(), *options_, wire::Op::kMapGet);
+    // The primary has told of the map. A secondary would answer sooner if it is local, and may not have the map yet.
+    const client::BrickAddress set = brick->address();
+    const client::BrickAddress primary{set.brick, set.ordinal, set.host, set.port, set.unix_socket};
+    const bool has_primary = !set.replicas.empty() && brick->is_up();
+    auto text = client::ask(has_primary ? primary : set, *options_, wire::Op::kMapGet);
+    if (!text && has_primary) text = client::ask(set, *options_, wire::Op::kMapGet);
     if (!text) return fail(text.error());
     return std::string(reinterpret_cast<const char*>(text->data()), text->size());
   }
