@@ -6,6 +6,7 @@
 #include "brick/base/config/volume_options.h"
 #include "brick/base/text/user_text.h"
 #include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/cluster/client/volume_change.h"
 #include "tools/ctl/cluster/settings/snapshot_switch.h"
 #include "tools/ctl/cluster/snapshots/catalog.h"
@@ -37,13 +38,13 @@ bool is_too_full(const status::Brick& live, uint32_t min_free_percent) {
 }
 
 // Null: nothing is known to be in the way.
-const char* obstacle_to_snapshot(const status::Brick& live, uint32_t min_free_percent) {
+const char* obstacle_to_snapshot(const status::Brick& live) {
   if (!live.online) return "does not answer. A snapshot needs every brick, or a majority of its replicas.";
   if (*live.adopting) return "is still adopting its files. Try again later.";
   if (*live.unclean) return "is still being scrubbed. Try again later.";
   if (*live.pinned_files != 0)
     return "has files that a mount on its host writes by passthrough. Stop the programs that have them open.";
-  return is_too_full(live, min_free_percent) ? "is full. Remove files, or add a brick and rebalance." : nullptr;
+  return nullptr;
 }
 
 Explained<void> check_ready_for_snapshot(const Place& place, const std::string& name) {
@@ -53,8 +54,11 @@ Explained<void> check_ready_for_snapshot(const Place& place, const std::string& 
   const Json& map = volumes->at(name).at("map");
   const uint32_t min_free = kMinFreeOption.in(map.value("options", OptionValues()));
   for (const Json& brick : map.at("bricks")) {
-    if (const char* obstacle = is_gone(brick) ? nullptr : obstacle_to_snapshot(reading->live(brick), min_free))
+    if (const char* obstacle = is_gone(brick) ? nullptr : obstacle_to_snapshot(reading->live(brick)))
       return explain("Nothing was changed: brick " + host_and_path(brick) + " " + obstacle);
+    for (const Json& instance : instances_of(brick))  // The fullest replica limits its set.
+      if (is_too_full(reading->status->bricks.of(instance_id(instance)), min_free) && !instance.value("witness", false))
+        return explain("Nothing was changed: brick " + host_and_path(instance) + " is full. Make space there.");
   }
   return {};
 }
