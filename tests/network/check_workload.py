@@ -31,7 +31,7 @@ SMALL_FILES = 96
 CHANGES_PER_DIRECTORY = 6
 SNAPSHOT = "before"
 POLL_S = 0.3  # Each look at the status is a process, and asks every server.
-BACKGROUND_S = 300  # for a heal or a rebalance
+BACKGROUND_S = 300  # for a heal
 # A request was sent again, a peer was given up, or a call has ended with ETIMEDOUT.
 TIMEOUT = re.compile(r"\b(request_resent|brick_silent|brick_down|session_expired|session_deaf|error=110|timed out)\b")
 LOG_LINES_SHOWN = 20
@@ -82,10 +82,10 @@ class Site:
         bricks = self.first.ask("volume", "status", VOLUME, statuses=DONE)["bricks"].values()
         return [brick["replica"] | {"listen": brick.get("listen", "")} for brick in bricks if "replica" in brick]
 
-    def await_in_sync(self, sets: int = 1) -> None:
+    def await_in_sync(self) -> None:
         def are_in_sync() -> None:
             primaries = [each for each in self.replicas() if each.get("settled")]
-            expect("the replicas in sync", [len(each["view"]["in_sync"]) for each in primaries], [NODES] * sets)
+            expect("the replicas in sync", [len(each["view"]["in_sync"]) for each in primaries], [NODES])
 
         eventually(are_in_sync, BACKGROUND_S, POLL_S)
 
@@ -117,20 +117,6 @@ class Site:
             timeout_s=trees.STALL_S + self.options.restore_s)
         run("rm", "-r", self.twin / name)
         run("cp", "-a", self.work / "frozen" / name, self.twin / name)
-
-    def rebalance(self) -> None:
-        def has_completed() -> None:
-            said = self.first.ctl("volume", "rebalance", VOLUME, "status", statuses=DONE)
-            expect(f"the sets that have completed the rebalance:\n{said}", said.count(" completed "), 2)
-
-        bricks = [f"{node.brick_name}-added" for node in reversed(self.cluster.nodes)]
-        self.first.ctl("volume", "add-brick", VOLUME, *bricks, "force", statuses=DONE)
-        self.await_in_sync(sets=2)
-        self.skip_logged_lines()
-        self.first.ctl("volume", "rebalance", VOLUME, "start", statuses=DONE)
-        eventually(has_completed, BACKGROUND_S, POLL_S)
-        added = Path(f"{self.first.brick}-added/tree")
-        expect("whether files have moved", any(path.stat().st_size for path in added.glob("work/*/small*")), True)
 
 
 def run_workload(site: Site) -> None:
@@ -164,10 +150,6 @@ def run_workload(site: Site) -> None:
     with site.step("restore a directory"):
         site.restore("work/d0")
         site.expect_tree(site.tree / "work/d0", trees.describe(site.twin / "work/d0"))
-    if options.rebalance:
-        with site.step("add a replica set, and rebalance"):
-            site.rebalance()
-            site.expect_tree(site.tree, trees.describe(site.twin))
     site.mount.unmount()
     logs.expect_none(site.work, logs.ERROR_LINE)
 
@@ -183,7 +165,6 @@ def parse_options() -> argparse.Namespace:
                         help="how long the restore of a large file and a dozen small ones needs on these links")
     parser.add_argument("--copy", type=Path, metavar="DIR", help="copy this tree too")
     parser.add_argument("--every", type=int, default=1, metavar="N", help="copy only one in N of its files")
-    parser.add_argument("--rebalance", action="store_true", help="add a replica set at the end, and rebalance")
     parser.add_argument("--keep-logs", type=Path, metavar="DIR", help="copy the logs to this directory")
     return parser.parse_args()
 

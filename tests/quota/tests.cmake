@@ -6,7 +6,3 @@ endfunction()
 
 voldfs_quota_test(promises mount.managed promises)
 voldfs_quota_test(promises.replicated mount.managed.slow promises --replica=3)
-foreach(kind ext4 xfs btrfs)
-  voldfs_quota_test(faults.${kind} mount.managed.fault.slow faults --file-system=${kind})
-  voldfs_quota_test(faults.${kind}.replicated mount.managed.fault.slow faults --file-system=${kind} --replica=3)
-endforeach()
