@@ -91,7 +91,9 @@ class Cluster:
             answer = answers[name].result() if name in answers else Answer(0, {}, "")
             if answer.status in DONE:
                 self.seen[name] = answer.body
-            elif not self.site.fault and name not in ("snapshots", "quotas"):
+            elif name == "snapshots":
+                self.seen[name] = self.seen.get(name, {}) | {"about": {"complete": False}}
+            elif not self.site.fault and name != "quotas":
                 raise Failed(f"voldctl {shlex.join(questions[name])} has failed: {answer.errors}")
 
     @property

@@ -69,5 +69,6 @@ def command(site: Site, chance: random.Random, *words: str, may_be_refused: bool
         raise Failed(f"{'check 3: the repetition of ' if was_killed else ''}{shown} is refused without cause, in the "
                      f"conditions {sorted(site.conditions)}: {answer.errors}")
     if not site.conditions & FAULTS:
-        expect(f"check 3: the settings after the refusal of {shown} ({answer.errors})", settings(site), before)
+        with site.findings.noting():
+            expect(f"check 3: the settings after the refusal of {shown} ({answer.errors})", settings(site), before)
     return False

@@ -5,8 +5,8 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -28,6 +28,14 @@ class Findings:
         print(f"FAILED: {reason}", file=sys.stderr, flush=True)
         self.note(f"FAILED: {reason}")
         (self.work / "reason").write_text(reason)
+
+    @contextmanager
+    def noting(self) -> Iterator[None]:
+        """Records a failure of the block by add()."""
+        try:
+            yield
+        except Failed as error:
+            self.add(str(error))
 
     def abort(self, reason: str | Exception) -> NoReturn:
         """Ends the process, because other threads may hang in a mount."""

@@ -107,7 +107,8 @@ def remove_brick_start(site: Site, chance: random.Random) -> None:
 
 @row(0.3, needs=["leaving"])
 def remove_brick_stop(site: Site, chance: random.Random) -> None:
-    volume(site, chance, "remove-brick", *leaving(site), "stop")
+    volume(site, chance, "remove-brick", *leaving(site), "stop",
+           is_done=lambda: site.cluster.look() or not leaving(site))
 
 
 @row(0.5, needs=["leaving"], beside_work=False)

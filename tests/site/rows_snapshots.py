@@ -158,6 +158,10 @@ def expect_restored(site: Site, old: Tree, path: str) -> None:
     expect(f"check 2: what lies outside of the restored {path}",
            {name: (number, found[name]) for name, number in found.names.items() if not is_below(name, path)},
            {name: (site.tree.names[name], site.tree[name]) for name in outside})
+    adopt(site, found)
+
+
+def adopt(site: Site, found: Tree) -> None:
     site.restored |= set(found.names.values()) - set(site.tree.names.values())
     site.tree = found
     site.unsynced |= set(found.names.values())
@@ -172,12 +176,14 @@ def restore(site: Site, chance: random.Random, name: str, path: str) -> None:
     if is_interrupted and path not in site.snapshots[name].tree.names and path not in site.read(site.admin).names:
         return expect_restored(site, site.snapshots[name].tree, path)  # A second run finds nothing left to remove.
     if answer.status not in DONE:
-        if site.read(site.admin).with_numbers() == before.with_numbers():
+        found = site.read(site.admin)
+        if found.with_numbers() == before.with_numbers():
             if not site.may_be_refused and not site.cluster.tight_quotas():
                 raise Failed(f"check 2: the restore of {path} is refused without cause: {answer.errors}")
             return
         if not site.fault:
-            raise Failed(f"check 3: the restore of {path} has changed the tree, and then failed: {answer.errors}")
+            site.findings.add(f"check 3: the restore of {path} has changed the tree, and then failed: {answer.errors}")
+            return adopt(site, found)
         site.mend()
         site.cluster.await_health()
         is_interrupted, answer = True, persist(site, *words)

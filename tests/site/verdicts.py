@@ -77,7 +77,7 @@ def known_snapshots(site: Site) -> list[str]:
 
 
 def check_diff(site: Site, older: str, newer: str) -> None:
-    with unless_deleted(site, older, newer):
+    with site.findings.noting(), unless_deleted(site, older, newer):
         answer = site.cluster.voldctl("snapshot", "diff", f"{VOLUME}@{older}", f"{VOLUME}@{newer}")
         if answer.status in DONE:
             expect_diff(site.snapshots[older].tree, site.snapshots[newer].tree, answer.body["changes"])
