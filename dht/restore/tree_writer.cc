@@ -68,8 +68,9 @@ class TreeWriter {
   // Those that shrink come first, to free space for those that grow.
   Explained<void> rewrite_files() {
     std::vector<Id> ids = match_.modified;
-    std::ranges::stable_partition(
-        ids, [&](const Id& id) { return older_.at(id).attr.blocks < newer_.at(twins_.at(id)).attr.blocks; });
+    std::stable_partition(ids.begin(), ids.end(), [&](const Id& id) {
+      return older_.at(id).attr.blocks < newer_.at(twins_.at(id)).attr.blocks;
+    });
     for (const Id& id : ids)
       if (auto done = conclude(rewrite(older_.at(id)), older_, older_.names_of(id).front()); !done) return done;
     return {};

@@ -112,7 +112,7 @@ class RestoreRounds {
   // The path in `then` that .snaps shows for `path`.
   static std::string source_of(const Moment& then, const Moment& now, const std::filesystem::path& path, bool is_last) {
     if (path.empty()) return "";
-    const std::string by_id = former_place(then, now, path);
+    std::string by_id = former_place(then, now, path);
     if (!is_last && !by_id.empty()) return by_id;
     const std::string by_name = source_of(then, now, path.parent_path(), /*is_last=*/false) / path.filename();
     return by_id.empty() || then.manifest.contains(by_name) ? by_name : by_id;

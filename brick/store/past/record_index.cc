@@ -1,5 +1,6 @@
 #include "brick/store/past/record_index.h"
 
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include <algorithm>

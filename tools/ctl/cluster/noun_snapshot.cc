@@ -1,3 +1,5 @@
+#include <CLI/CLI.hpp>
+
 #include "tools/ctl/cluster/snapshots/catalog.h"
 #include "tools/ctl/cluster/snapshots/snapshot_verbs.h"
 

@@ -193,7 +193,7 @@ TEST(RecordIndexLimits, RandomRecords_AtEveryLimit_AreNeverMissed) {
   const auto make = [&](uint32_t layer, const std::string& within) {
     const std::filesystem::path path = dot / (layer_path(layer) + within).c_str();
     std::filesystem::create_directories(path.parent_path());
-    std::ofstream{path};
+    std::ofstream(path).close();
     layers_of[within].insert(layer);
   };
   for (int records = 0; records < 1'000; ++records) make(1 + random() % kLayers, any_path());
