@@ -251,7 +251,8 @@ class KeptBrick : public ::testing::Test {
   // Of the files in all layers.
   uint64_t kept_bytes() {
     uint64_t bytes = 0;
-    for (const auto& layer : past().layers.now()->all) {
+    const auto set = past().layers.now();
+    for (const auto& layer : set->all) {
       for (const auto& each :
            std::filesystem::recursive_directory_iterator(options_.path + "/.voldfs/" + layer_path(layer->number))) {
         struct stat record {};
