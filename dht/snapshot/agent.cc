@@ -91,7 +91,7 @@ Explained<void> SnapshotAgent::spread(const VolumeMap& map) {
 Explained<void> SnapshotAgent::take_scheduled() {
   // Otherwise a full list would stay full, even under a shorter schedule.
   if (list_.snapshots.size() >= kSnapshotsMax) {
-    if (auto deleted = delete_expired(1); !deleted) return deleted;
+    if (auto deleted = delete_expired(list_.snapshots.size() - kSnapshotsMax + 1); !deleted) return deleted;
   }
   const auto taken = take_snapshot(*volume_, {.name = kScheduledSnapshotName,
                                               .is_scheduled = true,

@@ -15,8 +15,6 @@
 // processes may do it at once, and may die anywhere. Blocking; any thread.
 namespace voldfs::dht {
 
-inline constexpr char kUndoSnapshotName[] = "before-restore";  // begins the name of one that undoes a restore
-
 // Opens the volume as a client that caches nothing, and that fails instead of waiting for a brick that is down.
 // For anything but reading, the secret in `options` must be the servers' key.
 Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::ClientOptions options);

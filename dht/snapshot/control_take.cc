@@ -187,7 +187,7 @@ Explained<void> check_new_snapshot(const SnapshotList& list, const NewSnapshot& 
   // A name with a timestamp is free a second later.
   if (!wanted.has_timestamp && list.find(wanted.name) != nullptr)
     return explain("Snapshot " + wanted.name + " already exists.");
-  if (list.snapshots.size() >= kSnapshotsMax)
+  if (!list.has_place_for(wanted.name))
     return explain(fmt::format("A volume can have at most {} snapshots: delete one first.", kSnapshotsMax));
   return {};
 }

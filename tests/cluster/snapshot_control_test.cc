@@ -204,11 +204,11 @@ TEST_F(SnapshotControl, Schedule_RunsAtTheHomeAndSparesManualSnapshots) {
 }
 
 TEST_F(SnapshotControl, Schedule_AfterARestore_DeletesNothingUntilItsUndoHasGone) {
-  ASSERT_EQ(take(dht::kUndoSnapshotName), "");
+  ASSERT_EQ(take(kUndoSnapshotName), "");
   const auto home = agent_of(1);
   set_option(kSnapshotKeepOption, "1x1s");
   ASSERT_TRUE(eventually([&] { return report(1).list.size() >= 4; }));
-  ASSERT_EQ(error_of(dht::delete_snapshot(*volume_, dht::kUndoSnapshotName)), "");
+  ASSERT_EQ(error_of(dht::delete_snapshot(*volume_, kUndoSnapshotName)), "");
   EXPECT_TRUE(eventually([&] { return report(1).list.size() == 1; }));
 }
 
@@ -236,13 +236,23 @@ class SnapshotControlSlow : public SnapshotControl {
 
 TEST_F(SnapshotControlSlow, FullList_RefusesUntilTheScheduleMakesRoom) {
   for (size_t count = 0; count < kSnapshotsMax; ++count) {
-    const dht::NewSnapshot wanted{.name = std::to_string(count), .is_scheduled = count < 3};
+    const dht::NewSnapshot wanted{.name = std::to_string(count), .is_scheduled = count < 5};
     ASSERT_EQ(error_of(dht::take_snapshot(*volume_, wanted)), "");
   }
   EXPECT_THAT(take("more"), testing::HasSubstr("at most 256"));
+  for (size_t count = 0; count < kSpareUndoSnapshots; ++count)
+    ASSERT_EQ(take(kUndoSnapshotName + std::to_string(count)), "");
+  EXPECT_THAT(take(kUndoSnapshotName), testing::HasSubstr("at most 256"));
+  for (size_t count = 1; count < kSpareUndoSnapshots; ++count)
+    ASSERT_EQ(error_of(dht::delete_snapshot(*volume_, kUndoSnapshotName + std::to_string(count))), "");
+
+  // One snapshot of a restore is left, and the five scheduled ones give way to one.
   set_option(kSnapshotKeepOption, "1x2s");
   const auto agent = agent_of(1);
-  EXPECT_TRUE(eventually([&] { return report(1).list.size() == kSnapshotsMax - 2; }));
+  EXPECT_TRUE(eventually([&] {
+    const auto list = report(1).list;
+    return list.size() == kSnapshotsMax - 3 && list.back().name.starts_with(kScheduledSnapshotName);
+  }));
 }
 
 class SnapshotControlOfSetsFaultSlow : public SnapshotControl {

@@ -11,6 +11,10 @@
 namespace voldfs {
 
 inline constexpr size_t kSnapshotsMax = 256;  // of a volume
+// A restore begins with a snapshot whose name starts like this. A few of those may exceed kSnapshotsMax, so that a
+// restore can be run, repeated and undone on a volume that has all its snapshots.
+inline constexpr char kUndoSnapshotName[] = "before-restore";
+inline constexpr size_t kSpareUndoSnapshots = 8;
 // Options of the map. The first is "on" from just before the volume's first snapshot. The second is the schedule.
 inline constexpr char kSnapshotsOption[] = "features.snapshots", kSnapshotKeepOption[] = "snapshot.keep";
 
@@ -41,6 +45,9 @@ struct SnapshotList {
   const Snapshot* find(std::string_view name) const;
   bool is_deleted(uint32_t number) const { return number < next && find(number) == nullptr; }
   bool is_broken(uint32_t number) const { return number <= broken_through; }
+  bool has_place_for(std::string_view name) const {
+    return snapshots.size() < kSnapshotsMax + (name.starts_with(kUndoSnapshotName) ? kSpareUndoSnapshots : 0);
+  }
   void merge(const SnapshotList& other);
 
   friend bool operator==(const SnapshotList&, const SnapshotList&) = default;

@@ -124,7 +124,7 @@ Result<void> add_snapshot(Call& call, SnapshotList& list, const Snapshot& snapsh
   if (const Snapshot* known = list.find(snapshot.number); known != nullptr && known->id == snapshot.id) return {};
   if (list.find(snapshot.name) != nullptr)
     return refuse_step(call, EEXIST, "A snapshot " + snapshot.name + " exists. Choose another name.");
-  if (list.snapshots.size() >= kSnapshotsMax)
+  if (!list.has_place_for(snapshot.name))
     return refuse_step(call, EMLINK, "The volume has " + std::to_string(kSnapshotsMax) + " snapshots. Delete one.");
   if (snapshot.number < list.next || list.is_broken(snapshot.number))
     return refuse_step(call, EAGAIN, "The attempt has been aborted. Try again.");

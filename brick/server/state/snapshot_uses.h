@@ -29,7 +29,7 @@ class SnapshotUses {
 
   const int64_t started_ms_ = boottime_ms();
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  std::map<uint32_t, int64_t> used_ms_ GUARDED_BY(mutex_);  // by number; at most kSnapshotsMax
+  std::map<uint32_t, int64_t> used_ms_ GUARDED_BY(mutex_);  // by the number of a listed snapshot
 };
 
 }  // namespace voldfs::server

@@ -83,8 +83,8 @@ Json difference_json(const dht::Difference& change) {
 
 std::string unused_undo_name(const SnapshotList& list) {
   const std::string timestamp = snapshot_timestamp(std::time(nullptr));
-  std::string name = dht::kUndoSnapshotName + timestamp;
-  for (int n = 2; list.find(name) != nullptr; ++n) name = fmt::format("{}-{}{}", dht::kUndoSnapshotName, n, timestamp);
+  std::string name = kUndoSnapshotName + timestamp;
+  for (int n = 2; list.find(name) != nullptr; ++n) name = fmt::format("{}-{}{}", kUndoSnapshotName, n, timestamp);
   return name;
 }
 
