@@ -379,10 +379,13 @@ Explained<Reading> read_volume_names(const Place& place) {
   });
 }
 
+static Explained<Json> parsed(const Explained<mgmt::HttpReply>& reply);
+
 Explained<Reading> read_secrets(const Place& place) {
   // Of a daemon that knows nothing yet, the files are at most of a cluster that it has left.
-  if (!daemon_answers(place)) return read_files(place, {.secrets = true});
-  const auto backup = get(place, "/v1/backup", kReadTimeoutMs);
+  const auto reply = call(place, "GET", "/v1/backup", "", kReadTimeoutMs);
+  if (!reply) return read_files(place, {.secrets = true});
+  const auto backup = parsed(reply);
   if (!backup) return explain(backup.error());
   Reading reading = reading_of(*backup);
   reading.state = backup->at("state");
@@ -431,7 +434,8 @@ Explained<Json> get(const Place& place, const std::string& path, int timeout_ms)
 
 // The first key or string that is not UTF-8; null: there is none.
 static const std::string* find_invalid_text(const Json& json) {
-  if (json.is_string()) return is_utf8(json.get_ref<const std::string&>()) ? nullptr : json.get_ptr<const std::string*>();
+  if (json.is_string())
+    return is_utf8(json.get_ref<const std::string&>()) ? nullptr : json.get_ptr<const std::string*>();
   if (!json.is_structured()) return nullptr;
   for (auto each = json.begin(); each != json.end(); ++each) {
     if (json.is_object() && !is_utf8(each.key())) return &each.key();
