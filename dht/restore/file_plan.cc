@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <set>
 
+#include "dht/components.h"
 #include "dht/restore/restore_job.h"
+#include "dht/snapshot/control.h"
 
 namespace voldfs::dht {
 namespace {
@@ -103,6 +105,49 @@ Explained<void> find_revivable_files(RestoreJob& job) {
   return {};
 }
 
+// `last` has the file as it was on its new brick. An equal size and mtime count as equal data, since the result is only
+// an estimate of the space.
+Result<uint64_t> bytes_changed_across_move(const RestoreJob& job, const SnapshotObject& file,
+                                           const FilePlan::Revivable& removed, const SnapshotReader& last) {
+  const auto found = stat_by_id(last, file.id(), {removed.brick});
+  if (!found) return fail(found.error());
+  if (!*found) return UINT64_MAX;
+  const SnapshotObject moved{
+      .type = file.type, .ref = (*found)->entry.object, .brick = removed.brick, .attr = (*found)->entry.attr};
+  auto bytes = moved.attr.size == file.attr.size && have_same_mtime(moved.attr, file.attr)
+                   ? 0
+                   : SnapshotPair{job.pair.older, last}.differing_bytes(file, moved, UINT64_MAX, job.steps);
+  if (!bytes) return bytes;
+  const auto later = SnapshotPair{last, job.pair.newer}.changed_ranges(moved, file.id(), removed.brick,
+                                                                       removed.inode.size, /*is_live=*/true);
+  if (!later) return fail(later.error());
+  for (const wire::Range& range : *later) *bytes += range.size;
+  return bytes;
+}
+
+// No brick knows how a removed file differs from what another brick had of it before a rebalance. So it is compared by
+// way of the last snapshot that has it.
+Explained<void> compare_moved_files(RestoreJob& job) {
+  const auto has_moved = [&](const auto& file) {
+    return file.second.inode.layer != 0 && file.second.brick != job.trees.older.at(file.first).brick;
+  };
+  if (std::ranges::none_of(job.files.revivable, has_moved)) return {};
+  const auto found = list_snapshots(job.volume);
+  if (!found) return explain(found.error());
+  Components& parts = job.volume.components();
+  const std::vector<Snapshot>& all = found->list.snapshots;
+  for (auto& file : job.files.revivable) {
+    const auto after = std::ranges::upper_bound(all, file.second.inode.layer, {}, &Snapshot::number);
+    if (!has_moved(file) || after == all.begin()) continue;
+    const SnapshotReader last(parts.topology, parts.rpc, found->list, *std::prev(after));
+    // If that snapshot cannot be read, the whole file counts as changed.
+    file.second.differing_bytes =
+        bytes_changed_across_move(job, job.trees.older.at(file.first), file.second, last).value_or(UINT64_MAX);
+    if (auto going = job.steps.advance(0); !going) return explain(job.pair.describe(going.error()));
+  }
+  return {};
+}
+
 }  // namespace
 
 // A rebalance may have moved the file before its removal.
@@ -119,7 +164,7 @@ Explained<void> plan_restore(RestoreJob& job, const std::optional<ComparedPath>&
   const auto compared = path ? compare_trees(job, changes_of_path(job.pair, *path, job.steps)) : compare_volume(job);
   if (!compared) return explain(job.pair.describe(compared.error()));
   replace_files_on_leaving_bricks(job);
-  return find_revivable_files(job);
+  return find_revivable_files(job).and_then([&] { return compare_moved_files(job); });
 }
 
 }  // namespace voldfs::dht

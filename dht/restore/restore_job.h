@@ -15,7 +15,8 @@ namespace voldfs::dht {
 struct FilePlan {
   struct Revivable {
     SubvolumeId brick = 0;
-    wire::RemovedFile inode{};  // with layer 0, this is a guess
+    wire::RemovedFile inode{};              // with layer 0, this is a guess
+    uint64_t differing_bytes = UINT64_MAX;  // at most; it is known only for a file that has moved to `brick`
   };
   // The twins that are written, and not only truncated, with the size of the pieces that differ within both files.
   std::unordered_map<Id, uint64_t> rewritten{};

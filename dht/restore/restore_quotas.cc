@@ -26,10 +26,37 @@ QuotaUsage quota_usage_of(const SnapshotObject& object, bool counts_holes) {
   return QuotaUsage::of_file(size - holes / kHoleUnit * kHoleUnit);
 }
 
+// Returns the files that only get another hard link, and that all quotas above the path count already.
+Result<std::unordered_set<Id>> files_counted_above(const RestoreJob& job, const QuotaTable& table) {
+  if (job.trees.outside.empty()) return {};
+  std::unordered_set<Id> limited, counted;
+  for (const Quota& quota : table.limits) limited.insert(quota.directory);
+  std::unordered_map<Id, Id> parents;
+  // Goes up from `dir`, and returns the first directory that `is_wanted`, or else the root.
+  const auto climb = [&](Id dir, const auto& is_wanted) -> Result<Id> {
+    for (; dir != kRootId && !is_wanted(dir); dir = parents.at(dir)) {
+      if (parents.contains(dir)) continue;
+      const auto found = job.pair.newer.directory(dir, kAsRoot);
+      if (!found) return fail(found.error());
+      parents.emplace(dir, found->record.parent);
+    }
+    return dir;
+  };
+  const auto innermost = climb(job.trees.above, [&](const Id& dir) { return limited.contains(dir); });
+  if (!innermost) return fail(innermost.error());
+  for (const auto& [id, file] : job.trees.outside) {
+    const auto reached = climb(file.dir, [&](const Id& dir) { return dir == *innermost; });
+    if (!reached) return fail(reached.error());
+    if (*reached == *innermost) counted.insert(id);
+  }
+  return counted;
+}
+
 // By how much the usage of each quota grows. What both trees lack is the same in both, and so cancels out. One thread.
 class QuotaGrowth {
  public:
-  QuotaGrowth(const RestoreJob& job, const QuotaTable& table) : job_(job), counts_holes_(!table.nests) {
+  QuotaGrowth(const RestoreJob& job, const QuotaTable& table, std::unordered_set<Id> counted_above)
+      : job_(job), counts_holes_(!table.nests), counted_above_(std::move(counted_above)) {
     for (const Quota& quota : table.limits) limited_.insert(quota.directory);
   }
 
@@ -55,7 +82,10 @@ class QuotaGrowth {
       if (!counted.insert(object.id()).second) continue;
       QuotaChain chain = chains.at(name.dir);
       const QuotaUsage usage = quota_usage_of(object, counts_holes_);
-      for (const Id& quota : chain) growth_[quota] += is_older ? usage : QuotaUsage() - usage;
+      for (const Id& quota : chain) {
+        if (!quota.is_none() || !counted_above_.contains(object.id()))
+          growth_[quota] += is_older ? usage : QuotaUsage() - usage;
+      }
       if (!object.is_directory()) continue;
       const auto twin = job_.match.twins.find(object.id());
       const Id live = !is_older ? object.id() : twin != job_.match.twins.end() ? twin->second : Id{};
@@ -67,6 +97,7 @@ class QuotaGrowth {
 
   const RestoreJob& job_;
   const bool counts_holes_;
+  const std::unordered_set<Id> counted_above_;  // see files_counted_above()
   std::unordered_set<Id> limited_;
   std::unordered_map<Id, QuotaUsage> growth_;
 };
@@ -119,7 +150,9 @@ Result<std::optional<Quota>> recorded_quota(const SnapshotReader& reader, const 
 Explained<void> check_restore_quotas(const RestoreJob& job) {
   const auto map = job.volume.map();
   if (map->quotas.limits.empty()) return {};
-  for (const auto& [quota, growth] : QuotaGrowth(job, map->quotas).find())
+  auto counted = files_counted_above(job, map->quotas);
+  if (!counted) return explain(job.pair.describe(counted.error()));
+  for (const auto& [quota, growth] : QuotaGrowth(job, map->quotas, std::move(*counted)).find())
     if (auto fits = check_quota_growth(job, quota, growth); !fits) return fits;
   return {};
 }

@@ -57,6 +57,25 @@ class NeedsEstimate {
     if (!is_recorded(id) && buckets_.emplace(brick, id.bytes[0]).second) needs_.bricks[brick].room += kRoomWithBlock;
   }
 
+  // The first change of a file records its state.
+  void add_state(const SnapshotObject& file) {
+    if (is_recorded(file.id()) || !states_.insert(file.id()).second) return;
+    add_bucket(file.brick, file.id());
+    needs_.bricks[file.brick].room += kRoomWithBlock;
+  }
+
+  // Inodes of ext4's default size have too little space for the attributes of a directory or a stub, which then take a
+  // block. The directories of the snapshot show whether that is so.
+  DiskRoom room_of_attributes() const {
+    bool has_directory = false;
+    for (const TreeName& name : older_.top_down()) {
+      const SnapshotObject& object = older_.at(name);
+      if (object.is_directory() && object.attr.blocks * S_BLKSIZE < object.attr.size + kDiskBlockBytes) return {};
+      has_directory = has_directory || object.is_directory();
+    }
+    return {has_directory ? kDiskBlockBytes : 0, 0};
+  }
+
   // Each copy of it records its state, and gets a folder for the records of names.
   void add_changed_directory(const Id& id) {
     const Id& live = id.is_none() ? job_.trees.above : id;
@@ -85,7 +104,10 @@ class NeedsEstimate {
     add_bucket(object.brick, object.id());
     needs.room += kRoomOfInode;
     if (object.is_directory()) add_changed_directory(object.id());
-    else if (is_first_name && (lives_on || object.attr.nlink > 1)) needs.room += kRoomWithBlock + kRoomOfInode;
+    else if (is_first_name && (lives_on || object.attr.nlink > 1)) {
+      needs.room += kRoomWithBlock + kRoomOfInode;
+      states_.insert(object.id());
+    }
     return job_.steps.advance(0);
   }
 
@@ -95,8 +117,7 @@ class NeedsEstimate {
       return {};
     }
     BrickNeeds& needs = needs_.bricks[twin.brick];
-    add_bucket(twin.brick, twin.id());
-    if (!is_recorded(twin.id())) needs.room += kRoomWithBlock;
+    add_state(twin);
     if (twin.type != wire::ObjectType::kFile) return {};
     const auto rewritten = job_.files.rewritten.find(object.id());
     if (rewritten == job_.files.rewritten.end()) return add_data(object, twin, 0);
@@ -115,7 +136,7 @@ class NeedsEstimate {
       add_new_inode();
       return {};
     }
-    const auto& [brick, inode] = revivable->second;
+    const auto& [brick, inode, differing] = revivable->second;
     BrickNeeds& needs = needs_.bricks[brick];
     const bool is_in_newest_layer = recent_ != nullptr && inode.layer >= recent_->older.snapshot().number;
     DiskRoom of_link;  // the state and the handle, in the newest layer
@@ -131,7 +152,7 @@ class NeedsEstimate {
     if (inode.is_changed == 0 && brick == file.brick) return {};
     SnapshotObject live = file;
     live.brick = brick, live.attr.size = inode.size, live.attr.blocks = inode.blocks;
-    return add_data(file, live, UINT64_MAX);
+    return add_data(file, live, differing);
   }
 
   // For giving the data of `file` to `live`. At most `differing` bytes are overwritten.
@@ -185,11 +206,14 @@ class NeedsEstimate {
     if (place) add_changed_directory(place->dir);
     shared_ += kRoomOfEntry;
     const auto targets = static_cast<int64_t>(bricks_.size());
-    if (match_.twins.contains(object.id())) {
-      if (!object.is_directory()) shared_ += kRoomOfInode;  // the record of a link or of a rename
+    if (const auto twin = match_.twins.find(object.id()); twin != match_.twins.end()) {
+      if (!object.is_directory()) {
+        shared_ += kRoomOfInode;  // the record of a link or of a rename
+        add_state(newer_.find(twin->second) ? newer_.at(twin->second) : job_.trees.outside.at(twin->second));
+      }
     } else if (object.is_directory()) {
       // Its home and its backup have a copy, and so has each brick with a name below it. The index has an entry.
-      shared_ += (kRoomWithBlock + kRoomOfInode) * std::min(targets, 2 + entries);
+      shared_ += (kRoomWithBlock + attributes_ + kRoomOfInode) * std::min(targets, 2 + entries);
       makes_directories_ = true;
       return;
     } else if (object.type != wire::ObjectType::kFile) {
@@ -205,7 +229,7 @@ class NeedsEstimate {
       ++names_by_chance_;
     } else if (const SubvolumeId authority = layout->place(dir->id(), name.name);
                authority != revivable->second.brick) {
-      needs_.bricks[authority].room += kRoomOfInode;
+      needs_.bricks[authority].room += kRoomOfInode + attributes_;
     }
   }
 
@@ -218,8 +242,8 @@ class NeedsEstimate {
     for (const Target& target : targets) {
       if (target.weight == 0 || match_.missing.empty()) continue;
       const double part = target.weight / weights, share = std::min(1.0, part * kImbalance);
-      const DiskRoom all =
-          shared_ + kRoomOfInode * static_cast<int64_t>(static_cast<double>(names_by_chance_) * (1 - part));
+      const auto stubs = static_cast<int64_t>(static_cast<double>(names_by_chance_) * (1 - part));
+      const DiskRoom all = shared_ + (kRoomOfInode + attributes_) * stubs;
       const auto share_of = [&](int64_t amount) { return static_cast<int64_t>(static_cast<double>(amount) * share); };
       BrickNeeds& needs = needs_.bricks[target.ordinal];
       needs.room += {share_of(all.bytes), share_of(all.inodes)};
@@ -235,12 +259,13 @@ class NeedsEstimate {
   const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
   const std::shared_ptr<const VolumeMap> map_ = job_.volume.map();
   const std::vector<SubvolumeId> bricks_ = job_.pair.newer.bricks();
+  const DiskRoom attributes_ = room_of_attributes();
 
   RestoreNeeds needs_;
   DiskRoom shared_;              // on bricks that are not known yet
   int64_t names_by_chance_ = 0;  // that may need a stub
   bool makes_files_ = false, makes_directories_ = false;
-  std::unordered_set<Id> directories_;
+  std::unordered_set<Id> directories_, states_;
   std::set<std::pair<SubvolumeId, uint8_t>> buckets_;
 };
 

@@ -191,6 +191,59 @@ TEST(RestoreCases, RemovedTree_OnADiskWithFewInodesOrBlocks_ComesBackAndStaysInT
   }
 }
 
+TEST(RestoreCases, RemovedHardLinks_WhoseRecordsDoNotFit_ComeBackWithoutAnUndoSnapshot) {
+  RestoreSite site({.bricks = 1, .disk_mib = 32});
+  site.run("mkdir day1; cd day1; touch $(seq 600); cp -al ../day1 ../day2");
+  const Manifest expected = manifest_of(site.root / "day2");
+  const auto snapshot = site.take();
+  site.run("rm -rf day2");
+  site.servers.run_at({}, "fallocate -l $((($(stat -f -c %a $d) - 650) * 4))K $d/.voldfs/ballast");
+  EXPECT_FALSE(site.restore(snapshot, "/day2").undo);
+  EXPECT_EQ(mismatches(manifest_of(site.root / "day2"), expected), "");
+}
+
+TEST(RestoreCases, RemovedHardLinks_CountOnlyInQuotasThatLackTheirFile) {
+  RestoreSite site({.bricks = 1});
+  site.run("mkdir -p backups/day1 other; head -c 700K /dev/urandom >backups/day1/f");
+  site.run("cp -al backups/day1 backups/day2; cp -al backups/day1 other/day3");
+  const auto snapshot = site.take();
+  site.run("rm -rf backups/day2 other/day3");
+  limit_directory(site, "backups", 1 << 20);
+  limit_directory(site, "other", 500'000);
+  site.restore(snapshot, "/backups/day2");
+  EXPECT_EQ(site.run("stat -c %h backups/day2/f"), "2\n");
+  EXPECT_THAT(site.refusal(snapshot, "/other/day3"), testing::HasSubstr("exceed a quota above /other/day3"));
+}
+
+TEST(RestoreCases, RemovedFiles_ThatARebalanceHadMoved_NeedNoSpaceForTheirData) {
+  RestoreSite site({.bricks = 1, .disk_mib = 64});
+  site.run("mkdir d; cd d; for f in $(seq 24); do head -c 1M /dev/urandom >$f; done");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.servers.grow();
+  site.servers.await_rebalance();
+  site.run("touch d/1*");  // These have to be compared.
+  site.take();
+  site.run("rm -rf d");
+  site.servers.run_at({.brick = 1}, "fallocate -l $((($(stat -f -c %a $d) - 1000) * 4))K $d/.voldfs/ballast");
+  EXPECT_EQ(site.restore(snapshot).files_revived, 24U);
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
+// The test's disks have inodes of 256 bytes, so each stub takes a block.
+TEST(RestoreCases, RemovedTree_WhoseStubsDoNotFit_IsRefused) {
+  RestoreSite site({.bricks = 2, .disk_mib = 32});
+  site.run("mkdir d; cd d; touch $(seq 1200)");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.run("rm -rf d");
+  site.servers.run_at({}, "fallocate -l $((($(stat -f -c %a $d) - 480) * 4))K $d/.voldfs/ballast");
+  EXPECT_THAT(site.refusal(snapshot), testing::HasSubstr("MiB on brick"));
+  site.servers.run_at({}, "rm $d/.voldfs/ballast");
+  site.restore(snapshot);
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
 TEST(RestoreCases, RemovedTree_WhoseDirectoriesDoNotFit_IsRefused) {
   RestoreSite site({.bricks = 1, .disk_mib = 32});
   site.run("mkdir d; cd d; mkdir $(seq 200)");
