@@ -39,6 +39,19 @@ bool is_idle_chown(int at, const char* path, uid_t uid, gid_t gid) {
   return S_ISDIR(now.st_mode) || (!(now.st_mode & (S_ISUID | S_ISGID)) && !may_have_capability(at));
 }
 
+// Runs a change that takes the last name from the file at `lost`. If that frees more space than its records take, a
+// disk that is below the floor for records does not refuse it.
+Result<void> even_below_floor(const Keeper& keeper, const past::Entry& lost, const auto& change) {
+  const Result<void> done = change();
+  struct stat file {};
+  if (done != fail(ENOSPC) || lost.inode().is_none() ||
+      ::fstatat(lost.dir, lost.name, &file, AT_SYMLINK_NOFOLLOW) != 0 ||
+      !keeper.need(lost.key()).value_or(past::Need()).is_outgrown_by(file))
+    return done;
+  const KeepingScope below_floor({.is_move = KeepingScope::is_move()});
+  return change();
+}
+
 }  // namespace
 
 Explained<void> KeepingDisk::attach(std::shared_ptr<BrickDirectory> directory) {
@@ -144,16 +157,9 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
   const bool is_own = entry->parent.is_none() && entry->inode().is_none();
   if (is_own || ((flags & AT_REMOVEDIR) && !entry->is_directory())) return call();
   Keeper keeper(*past_, {entry->parent, entry->inode()});
-  const auto remove_name = [&] {
+  const auto done = even_below_floor(keeper, *entry, [&] {
     return or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
-  };
-  auto done = remove_name();
-  struct stat file {};
-  if (done == fail(ENOSPC) && ::fstatat(dir, path, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
-      keeper.need(entry->key()).value_or(past::Need()).is_outgrown_by(file)) {
-    const KeepingScope below_floor({.is_move = KeepingScope::is_move()});
-    done = remove_name();
-  }
+  });
   keeper.forget_if_absent(*entry);
   return returned_for(done);
 }
@@ -166,13 +172,16 @@ int KeepingDisk::renameat2(int from_dir, const char* from, int to_dir, const cha
   const auto target = source ? past::Entry::at(to_dir, to) : source;
   if (!target) return failed_with(target.error());
   Keeper keeper(*past_, {source->parent, source->inode(), target->parent, target->inode()});
-  auto kept = keeper.keep_name(*source);
-  if (kept) kept = keeper.keep_name(*target);
-  if (kept) kept = keeper.keep_track(*source);
-  if (kept && (flags & RENAME_EXCHANGE)) kept = keeper.keep_track(*target);
   const bool replaces = flags == 0 && source->inode() != target->inode();
-  const auto done =
-      or_give_up(kept).and_then([&] { return remove(keeper, replaces ? *target : past::Entry(), call, false); });
+  const past::Entry replaced = replaces ? *target : past::Entry();
+  // A file that is removed while it is open goes to one of the brick's own folders.
+  const auto done = even_below_floor(keeper, target->parent.is_none() ? *source : replaced, [&] {
+    auto kept = keeper.keep_name(*source);
+    if (kept) kept = keeper.keep_name(*target);
+    if (kept) kept = keeper.keep_track(*source);
+    if (kept && (flags & RENAME_EXCHANGE)) kept = keeper.keep_track(*target);
+    return or_give_up(kept).and_then([&] { return remove(keeper, replaced, call, false); });
+  });
   keeper.forget_if_absent(done ? *source : *target);
   return returned_for(done);
 }

@@ -1,6 +1,7 @@
 #include "brick/store/past/pieces.h"
 
 #include <fcntl.h>
+#include <sys/statvfs.h>
 
 #include <spdlog/spdlog.h>
 #include <xxhash.h>
@@ -264,6 +265,10 @@ Result<uint64_t> plan_first_cut(Past& past, const Loss& loss) {
   if (::fstat(loss.fd, &file) != 0) return fail_errno();
   const uint64_t size = std::max(*limit, loss.begin), allocated = file.st_blocks * S_BLKSIZE;
   if (static_cast<uint64_t>(file.st_size) <= size || allocated <= size) return fail(ENOSPC);
+  // The cut frees no inode, and the copy takes one for each span and three for its folders.
+  struct statvfs space {};
+  if (::fstatvfs(loss.fd, &space) != 0) return fail_errno();
+  if (*unkept != 0 && space.f_files != 0 && space.f_ffree < *unkept / kSpanBytes + 4) return fail(ENOSPC);
   const uint64_t freed = allocated - size, needed = *unkept + kFolderBytes;
   if (freed >= needed) return size;
   return KeepingScope::check_room(needed - freed).map([&] { return size; });

@@ -465,6 +465,20 @@ TEST_F(KeptBrick, GrownFile_IsRemovedBelowTheFloor_BecauseThatFreesRoom) {
   EXPECT_EQ(files_at(1), expected_[1]);
 }
 
+TEST_F(KeptBrick, GrownFile_IsReplacedOrRemovedWhileOpenBelowTheFloor) {
+  const Id open_id = Id::random();
+  create("open", open_id);
+  create("replaced", Id::random());
+  take();
+  create("new", Id::random());
+  for (const char* name : {"open", "replaced"}) ASSERT_TRUE(write(name, 0, 2 * kPieceBytes));
+  const KeepingScope request({.has_room = [](uint64_t) { return false; }});
+  EXPECT_EQ(disk().renameat2(store_->root(), "new", store_->root(), "replaced", 0), 0);
+  const std::string nameless = ".voldfs/open/" + open_id.hex();
+  EXPECT_EQ(disk().renameat2(store_->root(), "open", store_->root(), nameless.c_str(), RENAME_NOREPLACE), 0);
+  EXPECT_EQ(files_at(1), expected_[1]);
+}
+
 TEST_F(KeptBrick, OverwrittenFile_IsRemoved_KeepsOnlyTheOldData) {
   create("image", Id::random());
   ASSERT_TRUE(write("image", 0, 4 * kPieceBytes));
