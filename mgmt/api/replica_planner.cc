@@ -211,6 +211,7 @@ Explained<Json> SetReplicaOffline::propose(Proposal& proposal) {
   const Volume& before = *proposal.volume;
   const BrickInstance& replica = named->front();
   const SetReplicaOffline command{proposal.change(), before.map.version, replica.id, true};
+  if (before.offline.contains(replica.id)) return proposal.commit(command);      // The command is being repeated.
   for (const Id& stopped : before.offline) proposal.live.erase(stopped.uuid());  // it may not have ended yet
   const SetStatus set = SetStatus::of(*before.map.brick(replica.brick_id), proposal.live);
   if (!set.can_spare(replica.id))

@@ -26,7 +26,7 @@ def settings(site: Site) -> dict[str, Any]:
     for name, volume in state["volumes"].items():
         layout = volume["map"]
         found[name] = (volume["started"], layout.get("options"), layout.get("task", {}).get("id"),
-                       layout.get("quotas", {}).get("enabled"))
+                       layout.get("quotas", {}).get("enabled"), volume.get("offline", []))
         if not site.conditions & {"heal", "leaving"}:  # These end by themselves, with a change of the bricks.
             found[f"the bricks of {name}"] = layout["bricks"]
     return found

@@ -403,6 +403,7 @@ TEST_F(ReplicaLifeFaultSlow, AdoptedFiles_OutliveEveryDiskOfTheirSet) {
   EXPECT_EQ(read_text(mnt_ / "old/file"), "kept\n");
   expect_refused("reset-brick vol 1:a 1:a commit force", "is running");
   volume("reset-brick vol 1:a start");
+  volume("reset-brick vol 1:a start");  // It can be repeated, also while the brick is still the primary.
   kill_node(nodes_[1]);
   ASSERT_TRUE(eventually(
       [&] { return attempt("reset-brick vol 1:a 1:a commit").err.find("has not said what") != std::string::npos; }));
