@@ -130,14 +130,14 @@ Explained<void> Replica::Impl::open() {
   voter_ = std::move(*voter);
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
-    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, reach_, dial_,
-                             patience_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
-    roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
-    has_roles_ = true;
     paths_ = std::make_unique<PeerPaths>(*directory_, access_, options_.server.listen_address, [this] {
       const std::optional<View> view = voter_->state().view;
       return view ? view->primary : Id{};
     });
+    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, reach_, *paths_,
+                             dial_, patience_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
+    roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
+    has_roles_ = true;
   }
   return {};
 }

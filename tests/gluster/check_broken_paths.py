@@ -69,6 +69,28 @@ def primary_drops_large_frames(site):
     await_all_well(site)
 
 
+def port_drops_large_frames_beside_arbiter(site):
+    """First the primary's port, then the secondary's. The sound one of the two must serve."""
+    client = site.clients[0]
+    with_data = site.servers[:2]
+    site.mount(client, *with_data)
+    for breaks_primary in (True, False):
+        primary = site.primary()
+        broken, sound = sorted(with_data, key=lambda server: (server is primary) != breaks_primary)
+        others = [machine for machine in (*site.servers, client) if machine is not broken]
+        for other in others:
+            drop(broken, other, LARGE)
+            drop(other, broken, LARGE)
+        # The mount on the primary's own server reaches it without the port, and so stalls the stream.
+        begin_transfer(primary, "dd if=/dev/zero of=/srv/mnt/local bs=1M count=1 conv=fsync")
+        begin_transfer(client, "dd if=/dev/zero of=/srv/mnt/file bs=1M count=2 conv=fsync")
+        client.until("test -e /run/done")
+        repair(broken, *others)
+        primary.until("test -e /run/done")
+        site.await_health()
+        assert site.primary() is sound
+
+
 def successor_drops_large_frames(site):
     """The mount cannot even reclaim its open files there."""
     client = site.clients[0]
@@ -148,6 +170,7 @@ def client_goes_before_a_move(site):
 
 CHECKS = {
     "primary": (primary_drops_large_frames, REPLICATED, 6),
+    "arbiter": (port_drops_large_frames_beside_arbiter, "replica 3 arbiter 1 node{1,2,3}:/srv/b", 4),
     "successor": (successor_drops_large_frames, REPLICATED, 4),
     "client": (client_drops_large_frames, REPLICATED, 4),
     "plain-client": (client_drops_large_frames, "node1:/srv/b", 4),

@@ -14,6 +14,7 @@ inline constexpr size_t kGatewayLinksMax = 256;      // the same for links
 inline constexpr size_t kGatewayThreadsMax = 4096;   // also of those that are closed but hang; beyond: none is accepted
 inline constexpr int64_t kMapRelayMs = 500;          // between two attempts to pass a map on to a replica
 inline constexpr int64_t kPeerPathsEveryMs = 3'000;  // between two tests of the paths between secondaries
+inline constexpr int64_t kStallBeforePathTestMs = 1'000;  // of the stream to a primary's only secondary
 
 // A mount sends a heartbeat each second, or asks as often while it searches. Silent for so long, it does neither.
 inline constexpr int64_t kMountSilenceMs = 2'500;

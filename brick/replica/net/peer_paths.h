@@ -11,8 +11,13 @@
 
 namespace voldfs::replica {
 
-// Tests every few seconds whether large frames pass between this secondary and the others. The primary probes its own
-// links, but these carry only heartbeats until it fails. The result serves the status alone. Any thread.
+// Tests whether large frames pass between this replica and the others. Any thread.
+//
+// A secondary tests its paths to the other secondaries every few seconds, because these carry only heartbeats until the
+// primary fails. That result serves the status alone.
+//
+// A primary with two secondaries compares its links to them (LinkProbe). One with a single secondary and a witness
+// cannot, so it tests the paths to those two when its stream stalls.
 class PeerPaths {
  public:
   // `primary` returns the primary's voter id, or none. It and the references must work until stop() has returned.
@@ -23,8 +28,15 @@ class PeerPaths {
   // The replicas, by their ids in the map, whose paths have failed the last test.
   std::vector<Id> losing_frames() const;
 
+  // Has a primary test its paths, at most once a second. Does not wait.
+  void note_stall();
+  // The replica whose network port has lost large frames in that test, or none. It may be this one.
+  Id broken_port() const;
+
  private:
-  std::vector<Id> test_all() const;
+  bool loses_frames_to(const ReplicaEntry& peer) const;
+  std::vector<Id> test_secondaries(const Id& primary) const;
+  Id find_broken_port() const;
 
   store::BrickDirectory& directory_;
   server::AccessControl& access_;
@@ -32,6 +44,8 @@ class PeerPaths {
   const std::function<Id()> primary_;
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::vector<Id> losing_frames_ GUARDED_BY(mutex_);
+  Id broken_port_ GUARDED_BY(mutex_);
+  int64_t stalled_ms_ GUARDED_BY(mutex_) = 0;  // when note_stall() last asked for a test
   BackgroundThread thread_;
 };
 

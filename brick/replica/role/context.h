@@ -5,6 +5,7 @@
 
 #include "brick/base/disk/disk_watch.h"
 #include "brick/replica/net/link.h"
+#include "brick/replica/net/peer_paths.h"
 #include "brick/replica/role/disk_meter.h"
 #include "brick/replica/role/hand_over_budget.h"
 #include "brick/replica/role/limits.h"
@@ -27,6 +28,7 @@ struct Context {
   DiskMeter& disk_meter;
   HandOverBudget& hand_overs;
   MountReach& reach;
+  PeerPaths& paths;
   const Dialer dial;
   const Patience patience;
   const std::function<void()> review_role;     // has the replica look whether its role should end; does not wait

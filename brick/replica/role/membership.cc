@@ -6,6 +6,7 @@
 
 #include "brick/base/check.h"
 #include "brick/base/clock.h"
+#include "brick/replica/net/limits.h"
 #include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/stream/record.h"
 
@@ -130,8 +131,9 @@ void Membership::run() {
                          !term_.context.is_volume_stopping();
     const bool samples = now_ms - sampled_ms >= kRoleTickMs;
     if (samples) sampled_ms = now_ms;
-    if (const Slowness own = may_act && samples ? judge_paces() : Slowness::kNone;
-        own != Slowness::kNone && !successor_among(goal).is_none() &&
+    Slowness own = may_act && samples ? judge_paces() : Slowness::kNone;
+    if (may_act && samples && has_broken_port()) own = Slowness::kLink;
+    if (own != Slowness::kNone && !successor_among(goal).is_none() &&
         term_.context.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, patience_.slow_hand_overs_ms()))
       return abdicate(own, goal);
     if (samples) plan_chain(goal, may_act);
@@ -160,12 +162,27 @@ void Membership::abdicate(Slowness cause, const SetGoal& goal) {
   spdlog::warn("primary_abdicates term={} reason=\"{}\"", stored_.term,
                cause == Slowness::kLink ? "its link is slow" : "its disk fails or hangs");
   const Id successor = successor_among(goal);
-  // Or the successor would wait for this disk all over again.
-  if (cause == Slowness::kDisk && !successor.is_none() && stored_.in_sync.size() > stored_.min_in_sync &&
-      term_.sequencer.disk_wait_ms() != 0)
+  // Or the successor would wait for this disk or network port all over again.
+  const bool would_stall = cause == Slowness::kDisk
+                               ? term_.sequencer.disk_wait_ms() != 0
+                               : is_same_replica(term_.context.paths.broken_port(), term_.context.self());
+  if (would_stall && !successor.is_none() && stored_.in_sync.size() > stored_.min_in_sync)
     term_.context.unavailable_until_ms = boottime_ms() + patience_.stall_ms();
   term_.sequencer.cut();
   term_.context.voter.resign(successor);
+}
+
+bool Membership::is_stalled(const FollowerState& follower) const {
+  return boottime_ms() - std::max(follower.progressed_ms, watching_since_ms_) > kStallBeforePathTestMs;
+}
+
+// Otherwise a primary with a witness would remove its only secondary, and keep a role that it cannot serve.
+bool Membership::has_broken_port() {
+  if (members_.size() != 1) return false;
+  const MemberState state = assess(members_.front());
+  if (!state.can_succeed() || !is_stalled(state.follower)) return false;
+  term_.context.paths.note_stall();
+  return is_same_replica(term_.context.paths.broken_port(), term_.context.self());
 }
 
 Slowness Membership::judge_paces() {
@@ -461,10 +478,11 @@ Health Membership::health_of(const Member& member, const MemberState& state) con
       std::ranges::count(reachable_, state.peer.voter) == 0 && now_ms - follower.reported_ms > patience_.silence_ms;
   // A disk that works explains nothing of a stream that is lost.
   const int64_t worked_ms = follower.is_streaming ? member.disk_worked_ms : 0;
-  const bool is_stalled = hangs(std::max(follower.progressed_ms, watching_since_ms_), worked_ms, patience_.stall_ms());
+  const bool is_stuck = hangs(std::max(follower.progressed_ms, watching_since_ms_), worked_ms, patience_.stall_ms()) ||
+                        (is_stalled(follower) && term_.context.paths.broken_port() == member.replica);
   const bool has_hung =
       hangs(std::max(follower.disk_moved_ms, watching_since_ms_), worked_ms, patience_.disk_hang_ms());
-  if (is_silent || is_stalled || has_hung) return Health::kFailed;
+  if (is_silent || is_stuck || has_hung) return Health::kFailed;
 
   if (!follower.is_streaming || !follower.is_awaited || follower.reported_ms == 0) return Health::kPending;
   return state.is_in_sync || follower.report.has_completed(follower.awaited_after) ? Health::kCurrent

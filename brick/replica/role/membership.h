@@ -100,7 +100,9 @@ class Membership {
   void recall_provisional(std::span<const MemberState> states) REQUIRES(mutex_);
   bool should_abdicate(const VoterState& voter) const REQUIRES(mutex_);
   void abdicate(Slowness cause, const SetGoal& goal) REQUIRES(mutex_);
-  Slowness judge_paces() REQUIRES(mutex_);      // returns the verdict on the primary
+  Slowness judge_paces() REQUIRES(mutex_);                                // returns the verdict on the primary
+  bool is_stalled(const FollowerState& follower) const REQUIRES(mutex_);  // for long enough to suspect the network
+  bool has_broken_port() REQUIRES(mutex_);      // whether the stream stalls because this replica loses large frames
   bool lacks_minimum() const REQUIRES(mutex_);  // of replicas that are in sync and answer
   void plan_chain(const SetGoal& goal, bool may_act) REQUIRES(mutex_);
   int64_t probation_ms(const Member& member) const REQUIRES(mutex_);
