@@ -5,6 +5,7 @@ import shlex
 import signal
 import subprocess
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 VOLUME = "vol"
 DONE = (0, 3)
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
+POLL_MAX_S = 2
 BACKGROUND_S = 150  # for a heal, a rebalance or a count
 FULL_SHARE = 0.15  # A disk with less than this free is nearly full.
 EXHAUSTED_SHARE = 0.03
@@ -161,12 +163,19 @@ class Cluster:
                    for each in self.sets)
 
     def await_state(self, what: str, is_reached: Callable[[], bool]) -> None:
-        def check() -> None:
+        """The time limit begins anew whenever a mover has got on."""
+        begun = progressed = time.monotonic()
+        moved = None
+        while True:
+            is_last_look = time.monotonic() > progressed + BACKGROUND_S
             self.look()
-            if not is_reached():
+            if is_reached():
+                return
+            if moved != (moved := [mover.get("files") for mover in self.task.get("bricks", [])]):
+                progressed = time.monotonic()
+            elif is_last_look:
                 raise Failed(f"not within {BACKGROUND_S} s: {what}")
-
-        eventually(check, BACKGROUND_S, POLL_S)
+            time.sleep(min(POLL_S + (time.monotonic() - begun) / 10, POLL_MAX_S))
 
     def are_bricks_up(self) -> bool:
         return all(brick["online"] for brick in self.ask("volume", "status", VOLUME)["bricks"].values())

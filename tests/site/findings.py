@@ -14,7 +14,8 @@ from harness.checks import Failed
 
 
 class Findings:
-    """The file `reason` in `work` gets the last failure. With `pauses`, a failed site keeps running."""
+    """The file `reasons` in `work` gets every failure, and `reason` the last one. With `pauses`, a failed site keeps
+    running."""
 
     def __init__(self, work: Path, pauses: bool) -> None:
         self.work, self.pauses, self.count = work, pauses, 0
@@ -28,6 +29,8 @@ class Findings:
         print(f"FAILED: {reason}", file=sys.stderr, flush=True)
         self.note(f"FAILED: {reason}")
         (self.work / "reason").write_text(reason)
+        with open(self.work / "reasons", "a") as file:
+            print(f"FAILED: {reason}", file=file)
 
     @contextmanager
     def noting(self) -> Iterator[None]:

@@ -22,7 +22,7 @@ PLACES = {kind: f"{HOME}/{kind}" for kind in ("state", "conf")}
 API_PORT = 24107
 MIB = 1 << 20
 FORMATS = {  # the size of a disk in MiB, and the command that formats it
-    "ext4": (128, ("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "512", "-m", "0", "-N", "4096")),
+    "ext4": (128, ("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "512", "-m", "0")),
     "xfs": (320, ("mkfs.xfs", "-q", "-f")),
     "btrfs": (320, ("mkfs.btrfs", "-q", "-f")),
 }
@@ -40,8 +40,8 @@ exec sleep infinity
 class Disk:
     """A small file system in memory, for one brick. With `can_be_slow`, it lies on a model of a drive."""
 
-    def __init__(self, machine: "Machine", file_system: str, can_be_slow: bool) -> None:
-        self.machine, self.can_be_slow = machine, can_be_slow
+    def __init__(self, machine: "Machine", file_system: str, inodes: int, can_be_slow: bool) -> None:
+        self.machine, self.inodes, self.can_be_slow = machine, inodes, can_be_slow
         self.directory = f"{HOME}/disk{len(machine.disks) + 1}"
         self.file_system, self.drive, self.device = file_system, None, ""
         self.image = os.memfd_create("disk", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC)
@@ -62,7 +62,8 @@ class Disk:
         mib, command = FORMATS[self.file_system]
         os.truncate(self.image, 0)
         os.truncate(self.image, mib * MIB)
-        run(*command, f"/proc/{os.getpid()}/fd/{self.image}")
+        options = ("-N", str(self.inodes)) if self.file_system == "ext4" else ()
+        run(*command, *options, f"/proc/{os.getpid()}/fd/{self.image}")
 
     def mount(self) -> None:
         if self.can_be_slow:

@@ -12,6 +12,7 @@ from pathlib import Path
 from harness.checks import Failed, expect
 
 PROBES = "/probes"  # The probes keep changing this directory, so it is no part of the model.
+ARCHIVE = "/archive"  # This one never changes, and is too large to be read with the tree.
 READERS = 12  # A distant client needs several round trips for each file.
 
 Timer = Callable[[str], AbstractContextManager]
@@ -115,7 +116,8 @@ def read_tree(root: Path, timed: Timer, top: str = "/") -> Tree:
             for path, (number, inode, _) in visited:
                 expect(f"{path}, which has the inode number of another path", inode, tree.inodes.get(number, inode))
                 tree.add(path, number, inode)
-            level = [path for _, (_, _, children) in visited for path in children if path != PROBES]
+            level = [path for _, (_, _, children) in visited for path in children
+                     if path not in (PROBES, ARCHIVE)]
     return tree
 
 

@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterable
 from benchmark.disk import end_processes
 from harness.checks import run
 from machines import MIB, Machine
+from rows_bricks import has_stopped_moving
 from state import DEAD_MOUNT_GRACE_S, Fault, Site
-from table import FAULTS, row
+from table import FAULTS, TASKS, row
 from verdicts import check_tree
 
 OUTAGE_S = (1, 7)
@@ -232,6 +233,9 @@ def fill_inodes(site: Site, chance: random.Random) -> None:
 
 @row(0.3, needs=["full"])
 def free_disks(site: Site, _chance: random.Random) -> None:
+    """The administrator first sees whether moving files has helped."""
+    if site.conditions & TASKS and not site.fault:
+        site.cluster.await_state("the movers end or wait", lambda: has_stopped_moving(site))
     site.make_room()
 
 

@@ -1,12 +1,14 @@
 """The shape of a site, and a list of actions as it is stored."""
 
 import random
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from harness.checks import Failed
 
 SERVERS = 4
+ARCHIVE_FILES = 1500  # A brick keeps 1024 inodes in reserve, and moving the archive is to need more than those.
+ARCHIVE_SHARE = 0.7
 CLIENT_LINKS = ("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")
 
 
@@ -20,16 +22,19 @@ class Shape:
     client: str
     old: int  # So many servers begin with the previous release.
     tuned: int = 0  # With 1, TCP has large buffers from the start, as many administrators arrange.
+    archive: int = 0  # The volume has so many further files, which nobody changes, and begins with few free inodes.
 
     @staticmethod
     def draw(seed: int, has_old_build: bool) -> "Shape":
         chance = random.Random(f"shape {seed}")
         kind = chance.choices(("replica", "plain", "arbiter"), (5, 3, 1))[0]
-        return Shape(seed, kind, chance.choice((1, 1, 2)) + (kind == "plain"),
-                     chance.choices(("ext4", "xfs", "btrfs"), (4, 1, 1))[0],
-                     chance.choices(("1000mbit", "100mbit", "100mbit,2ms"), (4, 4, 1))[0],
-                     chance.choice(CLIENT_LINKS),
-                     chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build, chance.choice((0, 1, 1)))
+        shape = Shape(seed, kind, chance.choice((1, 1, 2)) + (kind == "plain"),
+                      chance.choices(("ext4", "xfs", "btrfs"), (4, 1, 1))[0],
+                      chance.choices(("1000mbit", "100mbit", "100mbit,2ms"), (4, 4, 1))[0],
+                      chance.choice(CLIENT_LINKS),
+                      chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build, chance.choice((0, 1, 1)))
+        can_have_archive = (shape.fs, shape.sets, shape.old) == ("ext4", 1, 0) and "ms" not in shape.servers
+        return replace(shape, archive=ARCHIVE_FILES) if can_have_archive and chance.random() < ARCHIVE_SHARE else shape
 
     def __str__(self) -> str:
         return " ".join(["site", *(f"{key}={value}" for key, value in asdict(self).items())])

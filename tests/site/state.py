@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from archive import make_archive
 from benchmark.disk import end_processes
 from calls import Watch, start_lane
 from cluster import DONE, POLL_S, VOLUME, Cluster
@@ -27,6 +28,8 @@ from work import HOMES, Work
 
 LACK_LINGERS_S = 10  # A brick may take so long to notice that there is room again.
 FILES_PER_HOME = 50
+INODES = 4096  # of an ext4, besides those for the archive
+ARCHIVE_INODES_LEFT = 300
 TUNED_BYTES = 8 << 20
 DEAD_MOUNT_GRACE_S = 20  # A brick that restarts waits so long for a mount that is dead.
 
@@ -106,6 +109,7 @@ class Site:
         self.hand_out_secret()
         for machine in self.machines:
             self.mount(machine)
+        make_archive(self.root(first), self.shape.archive)
         Path(f"{self.root(first)}{PROBES}").mkdir()
         for probe, neighbour in zip(self.probes, self.probes[1:] + self.probes[:1], strict=True):
             probe.start(neighbour)
@@ -113,6 +117,12 @@ class Site:
         for home in HOMES:
             self.do(first, random.Random(f"{self.shape.seed} {home}"),
                     lambda work, home=home: work.fill_home(home, FILES_PER_HOME))
+        if self.shape.archive:
+            self.cluster.ask("volume", "set", VOLUME, "cluster.rebal-throttle", "aggressive")
+            self.cluster.look()
+            self.full_until = float("inf")
+            for disk in self.cluster.disks():
+                disk.fill_inodes(ARCHIVE_INODES_LEFT)
 
     def note(self, text: str) -> None:
         """Writes the detailed log, with times as the daemons write them."""
@@ -122,7 +132,7 @@ class Site:
     # Machines and mounts
 
     def new_disk(self, server: Machine) -> Disk:
-        return Disk(server, self.shape.fs, can_be_slow=server is self.slow_server)
+        return Disk(server, self.shape.fs, INODES + 3 * self.shape.archive, can_be_slow=server is self.slow_server)
 
     def root(self, machine: Machine) -> Path:
         return machine.path(MOUNT_POINT)

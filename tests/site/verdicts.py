@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from archive import expect_archive
 from cluster import DONE, POLL_S, VOLUME
 from harness.checks import Failed, eventually, expect, run
 from machines import MIB, Machine
@@ -18,6 +19,8 @@ CRASH = re.compile(r"brick_died .*signal=(?!9\b|15\b)|CHECK failed|terminate cal
 def check_tree(site: Site, machine: Machine, top: str = "/") -> None:
     try:
         found = site.read(machine, top)
+        if machine is not site.client:
+            expect_archive("check 1", site.root(machine), site.timer(machine), site.shape.archive)
         for probe in site.probes:
             with site.watch.timed(machine, "reading a probe's file"):
                 probe.expect_counter(site.root(machine))
@@ -64,6 +67,8 @@ def check_snapshot(site: Site, machine: Machine, name: str, top: str = "/", root
             snapshot.tree, snapshot.has_numbers = found, root is not None
         view = Tree.with_numbers if root and snapshot.has_numbers else Tree.with_links
         expect(f"its tree on {machine}", view(found, top), view(snapshot.tree, top))
+        if machine is not site.client:
+            expect_archive(f"on {machine}", place, site.timer(machine), site.shape.archive)
         for probe, possible in snapshot.counters.items():
             with site.watch.timed(machine, "reading a probe's file"):
                 counter = probe.read(place)
