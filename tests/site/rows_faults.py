@@ -61,9 +61,11 @@ def break_links(site: Site, chance: random.Random, match: str) -> None:
     pairs += [(to, source) for source, to in pairs] * (chance.random() < 0.6)
     victims = set() if peers == [site.client] else {server, *peers} if len(peers) == 1 else {server}
     site.note(f"dropping {match or 'all'} from/to {[(str(source), str(to)) for source, to in pairs]}")
+    # Release 0.4.0 notices neither lost frames nor a single client that is cut off.
+    is_noticed = "old" not in site.conditions or (not match and bool(victims))
     strike(site, chance, Fault("bad-link", victims, repair_links),
            lambda: drop(*(f"ip saddr {source.address} ip daddr {to.address} {match}" for source, to in pairs)),
-           is_tolerated(site))
+           is_tolerated(site) and is_noticed)
 
 
 @row(1, unless=FAULTS)

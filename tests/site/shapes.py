@@ -33,7 +33,9 @@ class Shape:
                       chance.choices(("1000mbit", "100mbit", "100mbit,2ms"), (4, 4, 1))[0],
                       chance.choice(CLIENT_LINKS),
                       chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build, chance.choice((0, 1, 1)))
-        can_have_archive = (shape.fs, shape.sets, shape.old) == ("ext4", 1, 0) and "ms" not in shape.servers
+        if shape.old:
+            return replace(shape, tuned=1)  # Release 0.4.0 stalls when a reply fills a socket's buffer.
+        can_have_archive = (shape.fs, shape.sets) == ("ext4", 1) and "ms" not in shape.servers
         return replace(shape, archive=ARCHIVE_FILES) if can_have_archive and chance.random() < ARCHIVE_SHARE else shape
 
     def __str__(self) -> str:
