@@ -21,6 +21,7 @@ class Findings:
         self.work, self.pauses, self.count = work, pauses, 0
         self.note: Callable[[str], None] = lambda text: None
         self.keep_evidence: Callable[[], None] = lambda: None
+        self.end_mounts: Callable[[], None] = lambda: None
         self.ending = threading.Lock()
 
     def add(self, reason: str) -> None:
@@ -51,4 +52,7 @@ class Findings:
             if self.pauses:
                 print("The site keeps running until the test is interrupted.", file=sys.stderr, flush=True)
                 signal.pause()
-            os._exit(1)
+            try:
+                self.end_mounts()  # A process cannot end while one of its threads waits for a mount.
+            finally:
+                os._exit(1)

@@ -245,6 +245,8 @@ class Machine:
             disk.cut_power()
         self.stop_management(signal.SIGKILL)
         end_processes(self.processes(), signal.SIGKILL)
+        if self.is_mounted:  # The kernel keeps the files that a dead mount had open by passthrough.
+            self.run("umount", "--lazy", MOUNT_POINT)
         self.switch_off()
 
     def switch_off(self) -> None:

@@ -1,6 +1,7 @@
 """Runs actions on a site, ends its faults, and makes the last checks."""
 
 import random
+import signal
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ import rows_clients  # noqa: F401
 import rows_faults
 import rows_settings  # noqa: F401
 import rows_snapshots
+from benchmark.disk import end_processes
 from cluster import VOLUME
 from findings import Findings
 from harness.builds import Build
@@ -46,6 +48,7 @@ class Trial:
         try:
             self.site = Site(self.work, self.shape, self.build, self.old_build, self.findings)
             self.findings.note, self.findings.keep_evidence = self.site.note, self.keep_evidence
+            self.findings.end_mounts = self.end_mounts
             self.site.install()
             self.look()
             for action in self.planned() if self.given is None else self.given:
@@ -60,6 +63,11 @@ class Trial:
     def keep_evidence(self) -> None:
         self.site.cluster.voldctl("status", keep_as="status.json")
         self.site.cluster.voldctl("volume", "status", VOLUME, keep_as="bricks.json")
+
+    def end_mounts(self) -> None:
+        for machine in self.site.machines:
+            if machine.is_on:
+                end_processes(machine.processes("voldfs"), signal.SIGKILL)
 
     def tell(self, text: str) -> None:
         print(f"{time.monotonic() - self.site.begun:6.1f} {text}", flush=True)
