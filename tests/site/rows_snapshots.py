@@ -164,7 +164,7 @@ def expect_restored(site: Site, old: Tree, path: str) -> None:
 def adopt(site: Site, found: Tree) -> None:
     site.restored |= set(found.names.values()) - set(site.tree.names.values())
     site.tree = found
-    site.unsynced |= set(found.names.values())
+    site.unsynced[site.admin] |= set(found.names.values())
 
 
 def restore(site: Site, chance: random.Random, name: str, path: str) -> None:

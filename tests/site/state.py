@@ -61,7 +61,8 @@ class Site:
         self.fault: Fault | None = None
         self.is_serving, self.may_lose_writes, self.served_from = True, False, 0.0
         self.full_until = self.tight_until = 0.0
-        self.tree, self.unsynced = Tree(), set()
+        self.tree = Tree()
+        self.unsynced: dict[Machine, set[int]] = collections.defaultdict(set)  # the inodes that each has changed
         self.snapshots: dict[str, Snapshot] = {}
         self.held: list[Any] = []  # See rows_clients.py.
         self.locked: set[int] = set()  # the inodes of held files

@@ -74,11 +74,11 @@ class Work:
         number, inode = read_inode(self.at(path))
         expect(f"the new {path}", (inode.mode, inode.data), (mode, data))
         self.tree.add(path, number, inode)
-        self.site.unsynced.add(number)
+        self.site.unsynced[self.machine].add(number)
 
     def change(self, path: str, **fields: object) -> None:
         self.tree.inodes[self.tree.names[path]] = replace(self.tree[path], **fields)
-        self.site.unsynced.add(self.tree.names[path])
+        self.site.unsynced[self.machine].add(self.tree.names[path])
 
     def change_data(self, path: str, what: str, wanted: bytes, act: Callable[[int], object], flags: int = 0) -> None:
         has_succeeded = False
@@ -246,11 +246,13 @@ class Work:
                    (self.tree.names[path], self.tree[path]))
 
     def sync(self) -> None:
-        """Afterwards no power cut may change the tree."""
-        for path in (*(path for path in self.tree.files() if self.tree.names[path] in self.site.unsynced),
-                     *self.tree.directories()):
-            with self.site.watch.timed(self.machine, f"syncing {path}"):
-                file = os.open(self.at(path), os.O_RDONLY)
+        """Afterwards no power cut may change the tree. Each file is synced through the mount that has written it, which
+        would otherwise report a possible loss after the cut."""
+        paths = [(writer if self.site.is_usable(writer) else self.machine, path) for path in self.tree.files()
+                 for writer, numbers in self.site.unsynced.items() if self.tree.names[path] in numbers]
+        for machine, path in (*paths, *((self.machine, path) for path in self.tree.directories())):
+            with self.site.watch.timed(machine, f"syncing {path}"):
+                file = os.open(f"{self.site.root(machine)}{path}", os.O_RDONLY)
                 try:
                     os.fsync(file)
                 finally:
