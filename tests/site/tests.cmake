@@ -1,6 +1,6 @@
 # One seed of the test of a whole site, and every list of actions that has ever failed.
 add_test(NAME site.seed COMMAND ${CMAKE_CURRENT_LIST_DIR}/run ${CMAKE_BINARY_DIR})
-set_tests_properties(site.seed PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1260 COST 300 ENVIRONMENT VOLDFS_SEED=204)
+set_tests_properties(site.seed PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1260 COST 300)
 
 file(GLOB lists CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/failed/*)
 foreach(list ${lists})
