@@ -104,7 +104,8 @@ class Site:
         count = self.shape.sets * (1 if self.shape.kind == "plain" else 3)
         bricks = [self.new_disk(self.servers[number % SERVERS]).brick for number in range(count)]
         kind = {"plain": (), "replica": ("replica", "3"), "arbiter": ("replica", "3", "arbiter", "1")}[self.shape.kind]
-        self.cluster.ask("volume", "create", VOLUME, *kind, *bricks)
+        # On a starved machine a peer may answer too late, and the command then changes nothing.
+        eventually(lambda: self.cluster.ask("volume", "create", VOLUME, *kind, *bricks), poll_s=POLL_S)
         self.cluster.ask("volume", "start", VOLUME)
         self.cluster.await_health()
         self.hand_out_secret()
