@@ -145,6 +145,8 @@ class Work:
 
     def rename_to(self, source: str, target: str) -> None:
         with self.call(f"renaming {source} to {target}"):
+            if self.tree[source].is_directory:
+                os.lstat(self.at(source))  # mv(1) does so too. Without it, docs/limits.md allows ESTALE.
             os.rename(self.at(source), self.at(target))
             self.tree.move(source, target)
 
