@@ -350,6 +350,7 @@ uint64_t BrickServer::maps_taken() const { return impl_->store->directory().maps
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
 Secret BrickServer::servers_key() const { return impl_->access.policy()->servers_key; }
+std::string BrickServer::mover_report() const { return impl_->state.movers.report(); }
 
 uint64_t BrickServer::name_syncs() const { return impl_->store->barriers().syncs(); }
 Faults& BrickServer::faults() { return impl_->faults; }

@@ -138,6 +138,7 @@ class BrickServer {
   uint64_t maps_taken() const;  // as BrickDirectory's
   Keyring keyring() const;
   Secret servers_key() const;  // empty: there is none
+  std::string mover_report() const;  // as JSON; empty: there is none
 
   std::string status() const;  // JSON, as kStatus answers
   std::string prometheus() const;

@@ -53,18 +53,25 @@ void Mover::run() {
   ::pthread_setname_np(::pthread_self(), "mover");
   while (!stop_) {
     const uint64_t version = brick_.map_version();
-    const bool is_done = work(brick_.map());
-    while (sleep(kRecoveryPauseMax, version) && is_done) {
+    const Outcome outcome = work(brick_.map());
+    while (sleep(kRecoveryPauseMax, version) && is_done(outcome)) {
     }
   }
   stop_limit_.note_ended();
 }
 
-bool Mover::work(const std::string& map_json) {
-  if (has_only_first_bricks(map_json)) return true;
+// The mover of a former primary may have been frozen. When it wakes, it reaches this brick like any client, and can
+// replace the final report with its own before it learns that it has to stop.
+bool Mover::is_done(Outcome outcome) const {
+  if (outcome != Outcome::kEnded) return outcome == Outcome::kHasNoPart;
+  return Progress::parse(brick_.report()).state != Progress::State::kInProgress;
+}
+
+Mover::Outcome Mover::work(const std::string& map_json) {
+  if (has_only_first_bricks(map_json)) return Outcome::kHasNoPart;
   auto map = VolumeMap::parse(map_json);
   if (!map) spdlog::debug("mover_waits reason=\"{}\"", map.error());  // the maintenance reports it
-  if (!map || !has_part_in(*map)) return true;
+  if (!map || !has_part_in(*map)) return Outcome::kHasNoPart;
   VolumeOptions options;
   options.client = client_;
   options.client.cancel = stop_limit_.token_for(*map);
@@ -73,21 +80,22 @@ bool Mover::work(const std::string& map_json) {
   const auto volume = Volume::open(std::move(*map), brick_.secret, std::move(options), kMoverMountWaitMs);
   if (!volume) {
     spdlog::info("mover_waits reason=\"{}\"", volume.error());
-    return false;
+    return Outcome::kUnfinished;
   }
   Components& components = (*volume)->components();
   Rebalancer rebalancer(components, brick_.ordinal, brick_.pacer, stop_);
   for (std::chrono::milliseconds pause = kFirstPause; !stop_;) {
     const uint64_t version = brick_.map_version();
-    if (version != components.topology.map()->version && !components.topology.fetch_map(brick_.ordinal)) return false;
-    if (!has_part_in(*components.topology.map())) return true;
+    if (version != components.topology.map()->version && !components.topology.fetch_map(brick_.ordinal))
+      return Outcome::kUnfinished;
+    if (!has_part_in(*components.topology.map())) return Outcome::kHasNoPart;
     const Rebalancer::Next next = rebalancer.pass();
-    if (next == Rebalancer::Next::kNothing) return true;
+    if (next == Rebalancer::Next::kNothing) return Outcome::kEnded;
     pause = std::min(pause, next == Rebalancer::Next::kSoon ? kRecoveryPauseMax : kPauseMax);
     const bool has_waited_in_vain = next != Rebalancer::Next::kAtOnce && sleep(pause, version);
     pause = has_waited_in_vain ? 2 * pause : kFirstPause;
   }
-  return false;
+  return Outcome::kUnfinished;
 }
 
 }  // namespace voldfs::dht

@@ -27,7 +27,8 @@ class Mover {
     std::function<uint64_t()> map_version;
     std::function<std::string()> map;  // the newest that the brick has met
     std::vector<uint8_t> secret;
-    Pacer& pacer;  // outlives the mover
+    Pacer& pacer;                           // outlives the mover
+    std::function<std::string()> report{};  // the progress that the brick shows, as JSON
   };
 
   Mover(Brick brick, client::ClientOptions client);
@@ -43,8 +44,9 @@ class Mover {
   // False: it is to stop, or the brick has another map than this.
   bool sleep(std::chrono::milliseconds duration, uint64_t map_version);
   bool has_part_in(const VolumeMap& map) const;
-  // Returns whether nothing is left to do for this map.
-  bool work(const std::string& map_json);
+  enum class Outcome : uint8_t { kHasNoPart, kEnded, kUnfinished };
+  Outcome work(const std::string& map_json);
+  bool is_done(Outcome outcome) const;
 
   const Brick brick_;
   const client::ClientOptions client_;

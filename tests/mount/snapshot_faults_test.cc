@@ -11,6 +11,8 @@
 #include <set>
 #include <thread>
 
+#include "dht/components.h"
+#include "dht/rebalance/task_run.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
 #include "tests/lib/machine.h"
@@ -210,6 +212,20 @@ TEST_F(SnapshotCasesFaultSlow, Rebalance_AndRemovalOfEverything_SnapshotsStay) {
   servers_->run(fmt::format("rm -r {}/*", mount_.string()));
   expect_all_exact();
   delete_all();
+}
+
+TEST_F(SnapshotCasesFault, Rebalance_WhoseLastReportAFormerMoverReplaces_EndsAgain) {
+  start({});
+  servers_->grow();
+  servers_->await_rebalance();
+  const auto client = site().connect();
+  dht::Components& parts = client->components();
+  const std::atomic<bool> stop{false};
+  dht::Coordinator former(parts.topology, parts.rpc, 1, stop);
+  dht::TaskRun run(parts, former, stop);
+  run.progress.task = run.task.id;
+  ASSERT_TRUE(former.recover().and_then([&] { return run.report(dht::TaskRun::Store::kNo); }));
+  servers_->await_rebalance();
 }
 
 TEST_F(SnapshotCasesFault, Layer_IsRemoved_ItsSnapshotAndEarlierOnesAreBroken) {
