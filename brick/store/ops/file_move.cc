@@ -90,7 +90,8 @@ Result<void> drop_mark_of(const Id& txn, int dir, const std::string& name) {
 // has put there is for the client to take away, for that may be a link which is not committed yet.
 bool may_be_replaced(const wire::EntryBody& there, const wire::SettleBody& body) {
   if (there.kind == wire::EntryKind::kStub)
-    return there.object.id == body.object.id || (body.txn.is_none() && !there.leaving && there.object.id == body.replaced);
+    return there.object.id == body.object.id ||
+           (body.txn.is_none() && !there.leaving && there.object.id == body.replaced);
   return !body.replaced.is_none() && there.link.txn.is_none() && there.object.id == body.replaced &&
          there.type != wire::ObjectType::kDirectory;
 }
@@ -127,6 +128,8 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
                                   const std::string& new_name, wire::EntryBody& met) {
   auto to = store.directories().find_in_tree(body.to_dir);
   if (!to) return fail(to.error());
+  // A full disk may have kept this copy from joining the directory's set. The client then has it join first.
+  if (!body.txn.is_none() && !may_have_names((*to)->record())) return fail(wire::kDirAbsent);
   DirectoryPtr from;
   if (!body.from_dir.is_none()) {
     auto found = store.directories().find(body.from_dir);

@@ -283,6 +283,17 @@ TEST_F(OpsTxn, Leave_ObjectGoesToParkedAndIsSettledUnderItsNewName) {
   EXPECT_EQ(0, lookup("new", dir).body<wire::EntryBody>().leaving);
 }
 
+TEST_F(OpsTxn, Settle_InACopyThatHasNotJoinedItsSet_IsRefusedUntilItHas) {
+  const Id object = created("old"), txn = Id::random(), dir = Id::random();
+  const wire::SettleBody body{lookup("old").body<wire::EntryBody>().object, kRootId, dir, {}, txn};
+  ASSERT_EQ(0, materialize("dir", dir, wire::kRoleSkeleton).status);
+  ASSERT_EQ(0, brick_.call(Op::kTxnMark, mark(txn, object), "old").status);
+  EXPECT_EQ(wire::kDirAbsent, brick_.call_names(Op::kSettle, body, "old", "new").status);
+  ASSERT_EQ(0, materialize("dir", dir, wire::kRoleMember).status);
+  EXPECT_EQ(0, brick_.call_names(Op::kSettle, body, "old", "new").status);
+  EXPECT_TRUE(exists("dir/new"));
+}
+
 TEST_F(OpsTxn, Settle_BeforeLeave_TakesTheNameAlong) {
   const Id object = created("old"), txn = Id::random();
   const auto handle = lookup("old").body<wire::EntryBody>().object;
