@@ -246,6 +246,11 @@ Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
     proposal.notes.emplace_back("The directory is still the old replica, which starts again with its files.");
     return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
   }
+  // The command is being repeated. The replica of its first run may take the directory at any moment.
+  if (is_in_place && !before.offline.contains(old.id) && !before.ready.contains(old.id)) {
+    proposal.notes.emplace_back("The directory has a new replica already, which has not started yet.");
+    return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
+  }
   const dht::BrickEntry& brick = *before.map.brick(old.brick_id);
   const SetStatus set = SetStatus::of(brick, proposal.live);
   if (auto current = check_current_primary(before, brick, set); !current) return explain(current.error());
