@@ -34,7 +34,8 @@ Result<std::unordered_set<Id>> files_counted_above(const RestoreJob& job, const 
   std::unordered_map<Id, Id> parents;
   // Goes up from `dir`, and returns the first directory that `is_wanted`, or else the root.
   const auto climb = [&](Id dir, const auto& is_wanted) -> Result<Id> {
-    for (; dir != kRootId && !is_wanted(dir); dir = parents.at(dir)) {
+    for (size_t depth = 0; dir != kRootId && !is_wanted(dir); dir = parents.at(dir)) {
+      if (depth++ > parents.size()) return fail(ELOOP);
       if (parents.contains(dir)) continue;
       const auto found = job.pair.newer.directory(dir, kAsRoot);
       if (!found) return fail(found.error());

@@ -103,8 +103,9 @@ class NeedsEstimate {
     }
     add_bucket(object.brick, object.id());
     needs.room += kRoomOfInode;
-    if (object.is_directory()) add_changed_directory(object.id());
-    else if (is_first_name && (lives_on || object.attr.nlink > 1)) {
+    if (object.is_directory()) {
+      add_changed_directory(object.id());
+    } else if (is_first_name && (lives_on || object.attr.nlink > 1)) {
       needs.room += kRoomWithBlock + kRoomOfInode;
       states_.insert(object.id());
     }

@@ -90,8 +90,7 @@ Result<void> drop_mark_of(const Id& txn, int dir, const std::string& name) {
 // has put there is for the client to take away, for that may be a link which is not committed yet.
 bool may_be_replaced(const wire::EntryBody& there, const wire::SettleBody& body) {
   if (there.kind == wire::EntryKind::kStub)
-    return there.object.id == body.object.id ||
-           (body.txn.is_none() && !there.leaving && there.object.id == body.replaced);
+    return there.object.id == body.object.id || (body.txn.is_none() && !there.leaving && there.object.id == body.replaced);
   return !body.replaced.is_none() && there.link.txn.is_none() && there.object.id == body.replaced &&
          there.type != wire::ObjectType::kDirectory;
 }

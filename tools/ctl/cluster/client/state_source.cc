@@ -434,8 +434,7 @@ Explained<Json> get(const Place& place, const std::string& path, int timeout_ms)
 
 // The first key or string that is not UTF-8; null: there is none.
 static const std::string* find_invalid_text(const Json& json) {
-  if (json.is_string())
-    return is_utf8(json.get_ref<const std::string&>()) ? nullptr : json.get_ptr<const std::string*>();
+  if (json.is_string()) return is_utf8(json.get_ref<const std::string&>()) ? nullptr : json.get_ptr<const std::string*>();
   if (!json.is_structured()) return nullptr;
   for (auto each = json.begin(); each != json.end(); ++each) {
     if (json.is_object() && !is_utf8(each.key())) return &each.key();
