@@ -9,11 +9,25 @@
 #include "brick/client/brick_client_impl.h"
 #include "brick/client/listing_order.h"
 #include "brick/wire/access.h"
+#include "brick/wire/echo.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
+#include "brick/wire/snapshot.h"
 #include "brick/wire/view.h"
 
 namespace voldfs::client {
+namespace {
+
+// Mounts send this on every volume. A brick from before 0.4.0 would close the connection at the unknown operation.
+bool tells_open_names(const wire::Request& request) {
+  wire::SnapshotReadBody body;
+  if (request.header().op != static_cast<uint16_t>(wire::Op::kSnapshotRead) || request.body().size() != sizeof body)
+    return false;
+  std::memcpy(&body, request.body().data(), sizeof body);
+  return body.query == wire::SnapshotQuery::kOpenNames;
+}
+
+}  // namespace
 
 // One request on its way: takes a slot, is sent, is answered; and from "lost" back to "sent" as often as it takes. The
 // slot and its sequence are kept from the first sending on: by them the brick knows a repetition.
@@ -184,6 +198,7 @@ Result<void> PendingCall::State::try_send(Patience patience) {
   wire::RequestHeader& header = request.header();
   if ((header.flags & wire::kRequestFlagBringsDirectories) && !slot->connection->has_feature(wire::kFeatureDirectories))
     return end(fail(maybe_done ? wire::kUnsettled : EOPNOTSUPP));  // an older brick
+  if (!slot->connection->has_feature(wire::kFeatureEcho) && tells_open_names(request)) return end(fail(EOPNOTSUPP));
   if (!slot->connection->has_feature(wire::kFeatureHints)) header.flags &= static_cast<uint16_t>(~wire::kRequestHints);
   if (sent_count++ == 0) {
     header.slot = slot->number;

@@ -23,7 +23,7 @@ Result<void> tell_open_names(Rpc& rpc, SubvolumeId brick, std::span<const OpenFi
   if (names.empty()) return {};
   const wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kOpenNames};
   const auto told = rpc.call(brick, wire::Request(wire::Op::kSnapshotRead, body, {}, {}, names), {});
-  // An older brick refuses it, which only makes a diff slower.
+  // An older brick is not told, which only makes a diff slower.
   return !told && told.error().code == EHOSTDOWN ? fail(EHOSTDOWN) : Result<void>();
 }
 
