@@ -247,7 +247,7 @@ Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
     return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
   }
   // The command is being repeated. The replica of its first run may take the directory at any moment.
-  if (is_in_place && !before.offline.contains(old.id) && !before.ready.contains(old.id)) {
+  if (is_in_place && !before.offline.contains(old.id) && !before.ready.contains(old.id) && !port_kept_by(old.id)) {
     proposal.notes.emplace_back("The directory has a new replica already, which has not started yet.");
     return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
   }
