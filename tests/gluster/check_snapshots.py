@@ -83,8 +83,10 @@ def check_names_of_two_volumes(node):
     refused(node, "diff plain@both vol@both", "one volume")
     for empty in ("delete volume ''", "delete @both"):
         refused(node, empty, "does not exist")
+    node.output("touch /mnt/later")  # A restore asks only if it has something to do.
     for command in ("delete all", "restore vol@both"):
         says(node, "echo n | voldctl snapshot " + command, 1, "nothing was changed")
+    node.output("rm /mnt/later")
     assert list(answer(node, "diff tuesday both")["volumes"]) == ["vol"]
     node.output("voldctl -y volume stop plain")
     assert not answer(node, "list", 3)["about"]["complete"]
