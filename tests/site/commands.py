@@ -15,7 +15,7 @@ from table import FAULTS
 
 INTERRUPTED_SHARE = 0.15
 INTERRUPT_WITHIN_S = 0.4
-ADVISES_REPEATING = re.compile(r"[Tt]ry again|Give the command again")
+ADVISES_REPEATING = re.compile(r"[Tt]ry again|Give the command again|A mount that has died counts")
 TRY_AGAIN_S = 40  # An administrator follows that advice for so long.
 
 
