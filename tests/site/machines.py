@@ -18,7 +18,6 @@ from harness.network import Host
 
 HOME = "/run/host"  # On each machine, this holds what survives a reboot.
 MOUNT_POINT = f"{HOME}/mnt"
-PLACES = {kind: f"{HOME}/{kind}" for kind in ("state", "conf")}
 API_PORT = 24107
 MIB = 1 << 20
 FORMATS = {  # the size of a disk in MiB, and the command that formats it
@@ -148,6 +147,8 @@ class Machine:
         self.home = work / self.name
         self.home.mkdir()
         self.has_own_clock, self.api_port = has_own_clock, API_PORT
+        # The machines see each other's processes, and voldmgmt finds a brick by the path of its flag file.
+        self.places = {"state": f"{HOME}/state", "conf": f"{HOME}/conf-{self.name}"}
         self.disks: list[Disk] = []
         self.daemon: subprocess.Popen | None = None
         self.is_on = self.is_mounted = False
@@ -194,12 +195,12 @@ class Machine:
         (self.home / "clock.new").rename(self.home / "clock")
 
     def voldctl(self, *words: str) -> list[str | Path]:
-        return [*self.program("voldctl"), "--mode=script", *(f"--{kind}-dir={at}" for kind, at in PLACES.items()),
-                *words]
+        places = [f"--{kind}-dir={at}" for kind, at in self.places.items()]
+        return [*self.program("voldctl"), "--mode=script", *places, *words]
 
     def start_management(self) -> None:
         flags = [f"--listen={self.address}:{self.api_port}", "--brick_manager=fork", f"--log_dir={HOME}/log",
-                 *(f"--{kind}_dir={at}" for kind, at in PLACES.items())]
+                 *(f"--{kind}_dir={at}" for kind, at in self.places.items())]
         with open(self.home / "voldmgmt.log", "ab") as log:
             self.daemon = subprocess.Popen([*self.program("voldmgmt"), *flags], stdin=subprocess.DEVNULL, stdout=log,
                                            stderr=log)

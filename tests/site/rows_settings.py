@@ -168,8 +168,8 @@ def witness(site: Site, chance: random.Random) -> None:
     command(site, chance, "peer", "probe", client.name, f"--token={token}", "--witness")
     command(site, chance, "peer", "detach", client.name)
     client.stop_management(signal.SIGTERM)
-    for kind in ("state", "conf"):
-        shutil.rmtree(client.home / kind)
+    for place in client.places.values():
+        shutil.rmtree(client.path(place))
 
 
 @row(0.3, ["peer set-role"], unless=FAULTS)
