@@ -124,7 +124,8 @@ void SnapshotReader::add_copies(const Id& id, std::vector<SubvolumeId> ordinals,
 }
 
 // `copies`: what bricks have said already. All are asked only if home is not among those.
-Result<SnapshotObject> SnapshotReader::directory_from(const Id& id, Copies copies, const Caller& caller) const {
+Result<SnapshotObject> SnapshotReader::directory_from(const Id& id, Copies copies, bool has_name,
+                                                      const Caller& caller) const {
   if (home_among_copies(copies) == 0) add_copies(id, bricks(), copies, caller);
   SubvolumeId home = 0;
   std::vector<SubvolumeId> members;
@@ -135,9 +136,10 @@ Result<SnapshotObject> SnapshotReader::directory_from(const Id& id, Copies copie
     add_copies(id, members, copies, caller);
   }
   if (home == 0) {
+    // A copy may outlast its directory, and then the brick that was its home. That is a loss only if it has a name.
     for (const auto& [brick, copy] : copies) {
       if (!copy && copy.error().code != ENOENT) return fail(copy.error());
-      if (copy && topology_.is_gone(copy->dir.home)) return fail(EIO);
+      if (copy && has_name && topology_.is_gone(copy->dir.home)) return fail(EIO);
     }
     return fail(ENOENT);
   }
@@ -159,7 +161,7 @@ Result<SnapshotObject> SnapshotReader::directory_from(const Id& id, Copies copie
 }
 
 Result<SnapshotObject> SnapshotReader::directory(const Id& id, const Caller& caller) const {
-  return directory_from(id, {}, caller);
+  return directory_from(id, {}, /*has_name=*/id == kRootId, caller);
 }
 
 // Fills in those of the names that the brick had.
@@ -217,7 +219,7 @@ Result<SnapshotObject> SnapshotReader::follow(const SnapshotObject& dir, const S
     Copies copies;
     if (!is_stub) copies.emplace(brick, entry);
     else if (brick != 0) add_copies(entry.object.id, {brick}, copies, caller);
-    auto found = directory_from(entry.object.id, std::move(copies), caller);
+    auto found = directory_from(entry.object.id, std::move(copies), /*has_name=*/true, caller);
     if (found) found->dir = dir.id(), found->name = name.name;
     return found;
   }

@@ -99,7 +99,7 @@ class SnapshotReader {
                                std::string_view name, const Caller& caller) const;
   bool is_member(const wire::DirRecord& record, SubvolumeId brick) const;
   void add_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies, const Caller& caller) const;
-  Result<SnapshotObject> directory_from(const Id& id, Copies copies, const Caller& caller) const;
+  Result<SnapshotObject> directory_from(const Id& id, Copies copies, bool has_name, const Caller& caller) const;
   Result<void> look_up_at(SubvolumeId brick, const Id& dir, std::span<SnapshotName* const> names,
                           const Caller& caller) const;
 
