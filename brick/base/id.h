@@ -21,6 +21,9 @@ struct Id {
   // The same, marked as the id of a file that was there before voldfs (disk-format.md, rule 3): version 8.
   static Id random_adopted();
   bool is_adopted() const { return bytes[6] >> 4 == 8; }
+  // The same mark on the id of a volume has another meaning (volume_options.h).
+  static Id random_marked() { return random_adopted(); }
+  bool is_marked() const { return is_adopted(); }
   // 32 hexadecimal digits, with or without the dashes of a UUID.
   static std::optional<Id> parse(std::string_view text);
   static Id from_bytes(const void* sixteen_bytes) {

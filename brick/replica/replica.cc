@@ -149,7 +149,7 @@ void Replica::Impl::watch_disk() {
                                  .looks_first = true,
                                  .has_other_fault = [this] { return own_fault() != nullptr; }};
   disk_.emplace(directory_->dot(), watch, [this](DiskHealth before, DiskHealth now) {
-    if (now == DiskHealth::kOk && copy_) copy_->quarantine().expire();
+    if (now == DiskHealth::kOk && copy_) copy_->quarantine().trim();
     if (now == DiskHealth::kOk) keep_private(directory_->dot());
     if (before != DiskHealth::kOk || now == before) return;
     const char* const remedy = own_fault();

@@ -83,8 +83,8 @@ status::Verification describe_verification(const VerificationState& state, const
   shown.sweep_error = state.sweep_error;
   for (const auto& finding : state.findings) {
     if (shown.differences.size() == kDifferencesShownMax) break;
-    shown.differences.push_back({finding.path, finding.what, {}, finding.is_repaired});
-    if (!finding.odd.is_none()) shown.differences.back().replica = id_in_map(goal, finding.odd);
+    shown.differences.push_back(finding);
+    if (finding.replica.has_value()) shown.differences.back().replica = id_in_map(goal, *finding.replica);
   }
   return shown;
 }
@@ -103,6 +103,7 @@ status::Quarantine describe_quarantine(const Quarantine::Summary& summary) {
   shown.last_copies = summary.last_copies;
   if (summary.newest_disputed) shown.newest = describe_entry(*summary.newest_disputed);
   if (summary.newest_unrepaired) shown.newest_unrepaired = describe_entry(*summary.newest_unrepaired);
+  if (summary.dropped) shown.dropped = describe_entry(*summary.dropped);
   return shown;
 }
 
@@ -165,7 +166,7 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
     sent_bytes += peer.earlier_heals_sent_bytes + (peer.heal.progress ? peer.heal.progress->bytes_sent.load() : 0);
   }
   const VerificationState verification = primary.verifier().state();
-  const auto differences = std::ranges::count(verification.findings, false, &VerificationState::Finding::is_repaired);
+  const auto differences = std::ranges::count(verification.findings, false, &status::Difference::repaired);
   text.add("set_in_sync", "Data replicas of the set that are in sync and answer.", in_sync);
   text.add("set_data_replicas", "Data replicas that the set should have.", goal.data_replicas());
   text.add("set_min_in_sync", "Below this many replicas in sync the set does not serve.", view.min_in_sync);
@@ -181,8 +182,8 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
 }  // namespace
 
 status::QuarantineEntry describe_entry(const QuarantineEntry& entry) {
-  return {entry.id,      entry.path,        entry.reason, entry_state(entry),
-          entry.content, entry.is_disputed, entry.time,   entry.bytes};
+  return {entry.id,          entry.path, entry.reason.text, entry_state(entry),     entry.content,
+          entry.is_disputed, entry.time, entry.bytes,       entry.reason.is_foreign};
 }
 
 Id id_in_map(const SetGoal& goal, const Id& voter) {

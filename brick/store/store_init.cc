@@ -18,6 +18,7 @@
 #include "brick/base/config/secret_text.h"
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/former_use.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/mtime_guard.h"
 #include "brick/base/text/input_file.h"
@@ -231,11 +232,12 @@ bool has_files(int dir) {
 
 Explained<void> Store::init(const StoreOptions& options) {
   RootScope scope;
-  unique_fd root(::open(options.path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!root && errno == ENOENT) {
+  auto opened = open_underneath_protection(options.path);
+  if (!opened && opened.error().code == ENOENT) {
     return explain("The directory " + options.path + " does not exist: make it, or correct --path.");
   }
-  if (!root) return explain(sentence(options.path, "open", errno));
+  if (!opened) return explain(sentence(options.path, "open", opened.error().code));
+  unique_fd root = std::move(*opened);
   if (options.map_file.empty()) return explain("A brick is made from a volume map: give --map=FILE.");
   const auto text = read_text_file(options.map_file, kSmallJson.size_max);
   if (!text) return explain("The volume map " + text.error());

@@ -6,6 +6,7 @@
 #include <ctime>
 #include <future>
 
+#include "brick/base/config/volume_options.h"
 #include "brick/base/disk/former_use.h"
 #include "brick/base/host.h"
 #include "brick/base/text/user_text.h"
@@ -128,9 +129,14 @@ std::vector<std::string> check_empty(const std::vector<std::string>& paths) {
   return refusals;
 }
 
-// Cleaning cannot be undone, so that advice is withheld if the cleaned brick would be refused too. It is told by its
-// text, which is all that nodes send.
-bool advises_cleaning(const std::string& refusal) { return refusal.find("brick clean-glusterfs") != std::string::npos; }
+// Cleaning a GlusterFS brick cannot be undone, so that advice is withheld if the cleaned brick would be refused too.
+// Nodes before 0.5.0 send only their sentences, which name the command.
+bool advises_cleaning(const NodeAnswers::value_type& node) {
+  const auto& answer = node.second;
+  return answer &&
+         answer->value("has_glusterfs_brick",
+                       member_of(*answer, "refusals").dump().find("brick clean-glusterfs") != std::string::npos);
+}
 
 // Returns nothing if all wanted ports are free. Otherwise it returns every port, from the lowest wanted one up, on
 // which a process other than the cluster's bricks listens.
@@ -175,15 +181,16 @@ Explained<Json> propose_volume(Proposal& proposal, auto command) {
   command.secret = to_hex(random_bytes(32));
   command.created = ::time(nullptr);
   command.volume = *proposal.request.volume;
-  command.volume_id = Id::random().uuid();
+  command.volume_id = new_protected_volume_id().uuid();
   if (auto named = plan_bricks(*proposal.state, *proposal.request.bricks, command); !named)
     return explain(named.error());
   const auto volume = proposal.dry_run(command);
   if (!volume) return explain(volume.error());
   const NodeAnswers answers = ask_nodes(proposal, questions_about(**volume, nullptr, proposal.force()));
   if (const auto taken = take_answers(*proposal.state, answers, command); !taken) {
-    const auto fit =
-        advises_cleaning(taken.error()) ? check_sets(proposal, **volume, /*force=*/true, command) : Explained<void>();
+    const auto fit = std::ranges::any_of(answers, advises_cleaning)
+                         ? check_sets(proposal, **volume, /*force=*/true, command)
+                         : Explained<void>();
     if (fit) return explain(taken.error());
     return explain(
         fit.error() +
@@ -347,10 +354,11 @@ Json validate_here(const Node& node, const Json& request) {
   auto refusals = check_brick_paths(data_paths, request.value("force", false), beside);
   // A witness may share a disk, also the root file system.
   if (refusals.empty() && !witness_paths.empty()) refusals = check_brick_paths(paths, /*force=*/true, beside);
-  if (are_added && (refusals.empty() || std::ranges::any_of(refusals, advises_cleaning))) {
+  const bool has_glusterfs_brick = std::ranges::any_of(paths, is_glusterfs_brick);
+  if (are_added && (refusals.empty() || has_glusterfs_brick)) {
     if (auto occupied = check_empty(paths); !occupied.empty()) refusals = std::move(occupied);
   }
-  if (!refusals.empty()) return {{"ok", false}, {"refusals", refusals}};
+  if (!refusals.empty()) return {{"ok", false}, {"refusals", refusals}, {"has_glusterfs_brick", has_glusterfs_brick}};
   Json disks = Json::object();
   for (const std::string& path : paths) disks[path] = mount_point_of(path);
   const uint32_t epoch = newest_epoch_at(beside);

@@ -67,7 +67,13 @@ HttpReply CommandHandler::post_local_validate(const ApiRequest& request) const {
 Json CommandHandler::execute(const Json& command) {
   const std::string op = command.at("op");
   Planner* const planner = find_planner(op);
-  if (!planner) return refused_command("There is no command \"" + op + "\".");
+  const auto refused = [](const std::string& sentence, const Json& fields) {
+    Json reply = refused_command(sentence);
+    reply.update(fields);
+    return reply;
+  };
+  // voldctl before 0.5.0 knows this refusal by its first four words.
+  if (!planner) return refused("There is no command \"" + op + "\".", {{"code", kUnknownCommand}});
   if (!slots_.try_acquire_for(kSlotTimeout))
     return refused_command("Too many changes at once on this node. Nothing was changed; try again in a moment.");
   struct Slot {
@@ -79,7 +85,7 @@ Json CommandHandler::execute(const Json& command) {
   fault_point("change.begin");
   Proposal proposal{node_, command};
   Explained<Json> result = planner(proposal);
-  if (!result) return refused_command(result.error());
+  if (!result) return refused(result.error(), proposal.refusal);
   for (const Json& note : result->value("notes", Json::array())) proposal.notes.push_back(note);
   if (result->value("ok", false) && !proposal.notes.empty()) (*result)["notes"] = proposal.notes;
   return std::move(*result);

@@ -17,6 +17,7 @@ struct Proposal {
   VolumePtr volume{};                // set for the planner of a VolumeChange, unless that creates it
   status::Bricks live{};             // what the volume's instances have said to ask_volume()
   std::vector<std::string> notes{};  // for the user, if the command succeeds
+  Json refusal = Json::object();     // further fields of the reply if the command is refused, such as its "code"
 
   void ask_volume();
   // After ask_volume(), it also tells whether a running task is complete.

@@ -4,6 +4,7 @@
 #include <future>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/text/json_input.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/host/brick_link.h"
@@ -127,6 +128,8 @@ status::Bricks StatusHandler::local_bricks(const VolumeFilter& only) const {
   for (const BrickContact& each : silent) {
     const DiskHealth health = pids.contains(each.brick.path) ? disk_health(each.brick.path) : DiskHealth::kOk;
     if (health != DiskHealth::kOk) note_disk(each.brick.path, health, bricks[each.brick.id.uuid()]);
+    if (pids.contains(each.brick.path) && is_write_protected(each.brick.path))
+      bricks[each.brick.id.uuid()].write_protected = true;
   }
   std::erase_if(silent,
                 [&](const BrickContact& each) { return pids.contains(each.brick.path) && !pids.at(each.brick.path); });

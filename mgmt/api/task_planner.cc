@@ -8,6 +8,7 @@
 #include "mgmt/host/snapshot_needs.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/state/options.h"
+#include "mgmt/util/refusals.h"
 
 // Plans the commands of state/task_commands.cc. It asks who is up, what is left to move, and whether that fits.
 namespace voldfs::mgmt {
@@ -176,10 +177,16 @@ Explained<Json> RemoveBrickCommit::propose(Proposal& proposal) {
   if (const auto after = proposal.dry_run(command); !after) return explain(after.error());
   // The snapshots are asked first: if none needs the bricks, no restore can bring a file back behind the search. Their
   // refusal comes last, because voldctl deletes snapshots only if nothing else is in the way.
-  const auto allowed = check_snapshots_allow_removal(*proposal.volume);
-  if (auto empty = proposal.node.left_files().run(*proposal.volume, kSearchSliceMs); !empty)
+  const auto snapshots = snapshots_in_way_of_removal(*proposal.volume);
+  LeftFileSearch& search = proposal.node.left_files();
+  if (auto empty = search.run(*proposal.volume, kSearchSliceMs); !empty) {
+    if (search.is_unfinished(*proposal.volume)) proposal.refusal["code"] = kSearchUnfinished;
     return explain(empty.error());
-  return allowed.map([&] { return proposal.commit(command); });
+  }
+  if (!snapshots) return explain(snapshots.error());
+  if (snapshots->empty()) return proposal.commit(command);
+  proposal.refusal = {{"code", kNeededBySnapshots}, {"snapshots", *snapshots}};
+  return explain(snapshots_refusal(*proposal.volume, *snapshots));
 }
 
 // The stand-ins hold only directories and stubs. They go beside the first brick that has a place for them.

@@ -208,7 +208,9 @@ bool Reconciler::end_former_founder(const BrickInstance& brick) {
   if (former.empty() || former == brick.path) return true;
   auto server = process_with_flag_file(conf_path(brick.id));
   if (!server && find_hung({former}).empty()) server = process_of_brick(former);
-  return is_current_ && supervisor_.bring_down(brick.id, server, former, /*for_good=*/true);
+  if (!is_current_ || !supervisor_.bring_down(brick.id, server, former, /*for_good=*/true)) return false;
+  if (find_hung({former}).empty() && !process_of_brick(former)) supervisor_.unprotect(brick.id, former);
+  return true;
 }
 
 // Whether this node had a later one, which it wrote for mounts and bricks.
@@ -447,8 +449,9 @@ void Reconciler::bring_down(const Volume& volume, const BrickInstance& brick) {
     const bool farewell = told_ms && now >= *told_ms + kFarewellMs;
     if (!farewell && now < since + kFarewellMaxMs) return;
   }
-  if (supervisor_.bring_down(brick.id, process_to_end(brick.id, brick.path), brick.path))
-    stopping_since_ms_.erase(brick.id);
+  if (!supervisor_.bring_down(brick.id, process_to_end(brick.id, brick.path), brick.path)) return;
+  stopping_since_ms_.erase(brick.id);
+  supervisor_.unprotect(brick.id, brick.path);
 }
 
 // Running bricks of this node get the newest map, and tell their clients. One that does not take it is asked again
@@ -497,13 +500,15 @@ void Reconciler::remove_strays(const ClusterState& state) {
     }
     const std::string path = path_in_conf(text.value_or(""));
     auto server = path.empty() ? std::nullopt : process_with_flag_file(file.path());
-    if (find_hung({path}).empty()) {
+    const bool answers = find_hung({path}).empty();
+    if (answers) {
       const auto holder = locks_.process_of_brick(path);
       if (!server || server == holder) server = served.contains(path) ? std::nullopt : holder;
     } else if (!server) {
       continue;
     }
     if (!path.empty() && !supervisor_.bring_down(*id, server, path, /*for_good=*/true)) continue;
+    if (answers && !path.empty() && !process_of_brick(path)) supervisor_.unprotect(*id, path);
     files_.remove(file.path());
   }
 }

@@ -48,10 +48,12 @@ void TaskWatch::look(const ClusterState& state) {
 // A failure is tried again at the next look.
 void TaskWatch::commit_removal(const ClusterState& state, const Volume& volume) {
   if (held_until_ms_.contains(volume.map.task->id)) return;
-  const auto allowed = check_snapshots_allow_removal(volume).and_then(
-      [&] { return node_.left_files().run(volume, kWatchSearchSliceMs); });
+  const auto allowed = snapshots_in_way_of_removal(volume).and_then([&](const auto& snapshots) -> Explained<void> {
+    if (!snapshots.empty()) return explain(snapshots_refusal(volume, snapshots));
+    return node_.left_files().run(volume, kWatchSearchSliceMs);
+  });
   if (!allowed) {
-    if (LeftFileSearch::is_unfinished(allowed.error())) return;
+    if (node_.left_files().is_unfinished(volume)) return;
     held_until_ms_[volume.map.task->id] = boottime_ms() + kCommitRefusedAgainMs;
     spdlog::warn("removal_not_committed volume={} reason=\"{}\"", volume.map.name, allowed.error());
     return;

@@ -32,7 +32,26 @@ DamageReport DamageReport::of(const status::Brick& live, const std::string& volu
                     held.last_copies),
         "Restore each kept copy to a scratch file, compare it with the volume's, and put back what is right: " + list};
   }
+  if (held.disputed == 0 && held.dropped.has_value()) {
+    return {
+        fmt::format("had no space to keep copies that a heal has replaced after a crash, first of {}.",
+                    printable(held.dropped->path)),
+        fmt::format("They are usually outdated. If fsck has run, or somebody has worked in a brick, compare the volume "
+                    "with a backup. To end this warning: {} discard {}",
+                    list, printable(held.dropped->id)),
+        true};
+  }
   if (held.disputed == 0) return {};
+  if (held.newest->foreign) {
+    return {
+        fmt::format("has moved {} into its quarantine, which holds {} in all. {}", printable(held.newest->path),
+                    held.disputed, printable(held.newest->reason)),
+        fmt::format(
+            "To add it to the volume, run this on that server: {0} restore {1} MOUNTPOINT{2}. Then, or if it is not "
+            "needed: {0} discard {1}",
+            list, printable(held.newest->id), printable(held.newest->path)),
+        true};
+  }
   return {
       fmt::format("has met damage ({} in its quarantine), last at {}: {}", held.disputed, printable(held.newest->path),
                   printable(held.newest->reason)),

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/disk/zfs.h"
 #include "brick/base/unique_fd.h"
 
@@ -28,12 +29,14 @@ FileSystemAdvice advice_on_acls() {
 std::vector<FileSystemAdvice> advise_on_dataset(const std::string& brick) {
   std::vector<FileSystemAdvice> advice;
   // This file is the host's own: no replica compares it.
-  const unique_fd file(::open((brick + "/.voldfs/brick.json").c_str(), O_RDONLY | O_CLOEXEC));
+  unique_fd file(::open((brick + "/.voldfs/brick.json").c_str(), O_RDONLY | O_CLOEXEC));
   if (!file || !is_on_zfs(file.get())) return advice;
   if (::access((brick + "/.voldfs/\xff").c_str(), F_OK) != 0 && errno == EILSEQ)
     advice.push_back({"takes only names in UTF-8",
                       "Replace the brick by one on a dataset that was created with `-o utf8only=off -o "
                       "normalization=none`."});
+  if (const std::string beside = directory_for_trials(brick); beside != brick)
+    file.reset(::open(beside.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
   for (const FileSystemRequirement& requirement : kZfsRequirements) {
     // Other errors, such as a full disk, have findings of their own.
     if (const auto met = requirement.trial(AT_FDCWD, file.get()); !met && met.error().code == EOPNOTSUPP)

@@ -124,6 +124,9 @@ Explained<void> LeftFileSearch::run(const Volume& volume, int64_t slice_ms) {
   return {};
 }
 
-bool LeftFileSearch::is_unfinished(std::string_view refusal) { return refusal.ends_with(kSearchGoesOn); }
+bool LeftFileSearch::is_unfinished(const Volume& volume) {
+  const MutexLock lock(mutex_);
+  return volume.map.task && positions_.contains(volume.map.task->id);
+}
 
 }  // namespace voldfs::mgmt

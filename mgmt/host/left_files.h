@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <map>
-#include <string_view>
 #include <utility>
 
 #include "brick/base/mutex.h"
@@ -18,9 +17,8 @@ class LeftFileSearch {
   // Succeeds if the leaving bricks have no file. The refusal names a file and says how to move it, or names a brick
   // that does not answer, or says that the search has not ended within `slice_ms`.
   Explained<void> run(const Volume& volume, int64_t slice_ms);
-
-  // Whether run() has refused only because the search has not ended.
-  static bool is_unfinished(std::string_view refusal);
+  // Whether the last run() has refused only because the search has not ended.
+  bool is_unfinished(const Volume& volume);
 
  private:
   // All bricks below `ordinal` are empty, and so are this brick's directories up to `directory`.

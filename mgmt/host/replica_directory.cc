@@ -19,6 +19,7 @@
 
 #include "brick/base/disk/former_use.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/disk/zfs.h"
 #include "brick/base/text/json_input.h"
 #include "brick/base/unique_fd.h"
@@ -52,8 +53,8 @@ nlohmann::json describe_xfs(int directory) {
 
 // Only the superblock has the size, and voldmgmt may not open devices. But FIEMAP reports the room that an inode has
 // for attributes, which is all but its fixed fields.
-uint64_t ext4_inode_size(int directory) {
-  const unique_fd file(::openat(directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
+uint64_t ext4_inode_size(const std::string& directory) {
+  const unique_fd file(::open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
   if (!file || ::fsetxattr(file.get(), "user.v", "", 0, 0) != 0) return 0;
   alignas(fiemap) std::array<std::byte, sizeof(fiemap) + sizeof(fiemap_extent)> buffer{};
   auto* request = reinterpret_cast<fiemap*>(buffer.data());
@@ -91,7 +92,7 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
                           {"has_sessions", has_sessions(path)},
                           {"voter", voter_at(path).uuid()}};
   if (kind.f_type == EXT4_SUPER_MAGIC)
-    facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory.get())}});
+    facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory_for_trials(nearest))}});
   if (kind.f_type == XFS_SUPER_MAGIC) facts.update(describe_xfs(directory.get()));
   // Its node size limits the extended attributes, and each of its subvolumes has a device number of its own.
   if (btrfs_ioctl_fs_info_args btrfs{};

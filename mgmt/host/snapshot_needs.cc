@@ -14,7 +14,7 @@
 namespace voldfs::mgmt {
 namespace {
 
-// voldctl finds the names between these two, also in the refusal of an older voldmgmt.
+// voldctl 0.4.0 finds the names of the snapshots by these words, so they must not change.
 constexpr std::string_view kBeforeNeedingSnapshots = "Nothing was changed: these snapshots need ";
 constexpr std::string_view kAfterNeedingSnapshots = ". To delete them and commit: ";
 
@@ -91,14 +91,14 @@ Explained<std::vector<std::string>> snapshots_on_leaving_bricks(const Volume& vo
 
 }  // namespace
 
-Explained<void> check_snapshots_allow_removal(const Volume& volume) {
+Explained<std::vector<std::string>> snapshots_in_way_of_removal(const Volume& volume) {
   if (!kHasSnapshotsOption.in(volume.map.options)) return {};
-  const auto snapshots = snapshots_on_leaving_bricks(volume);
-  if (!snapshots) return explain(snapshots.error());
-  if (snapshots->empty()) return {};
-  return explain(fmt::format("{0}{1}: {2}{3}voldctl volume remove-brick {4} {1} commit force.", kBeforeNeedingSnapshots,
-                             leaving_names(volume.map), fmt::join(*snapshots, ", "), kAfterNeedingSnapshots,
-                             volume.map.name));
+  return snapshots_on_leaving_bricks(volume);
+}
+
+std::string snapshots_refusal(const Volume& volume, const std::vector<std::string>& snapshots) {
+  return fmt::format("{0}{1}: {2}{3}voldctl volume remove-brick {4} {1} commit force.", kBeforeNeedingSnapshots,
+                     leaving_names(volume.map), fmt::join(snapshots, ", "), kAfterNeedingSnapshots, volume.map.name);
 }
 
 std::vector<std::string> snapshots_in_refusal(std::string_view refusal) {

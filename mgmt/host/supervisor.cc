@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk/write_protection.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/files.h"
 
@@ -63,6 +64,7 @@ Explained<void> Supervisor::keep_up(const Id& id, std::optional<pid_t> server, c
     return {};
   }
   if (brick.child) return {};  // on its way
+  unprotected_ms_.erase(id);
   const std::string log = brick_log(options_.log_dir, id);
   const std::string unit = "voldbrick@" + id.uuid() + ".service";
   if (boottime_ms() < brick.next_try_ms) {
@@ -110,6 +112,17 @@ bool Supervisor::bring_down(const Id& id, std::optional<pid_t> server, const std
     brick.asked_ms = now;
   }
   return false;
+}
+
+// Under systemd, voldmgmt has a mount namespace of its own. There, stopping the brick's unit has
+// voldbrick-protection@.service lift the protection.
+void Supervisor::unprotect(const Id& id, const std::string& path) {
+  std::erase_if(unprotected_ms_, [](const auto& each) { return boottime_ms() > each.second + kStopTimeoutMs; });
+  if (unprotected_ms_.contains(id) || !is_write_protected(path)) return;
+  if (options_.systemd) bring_down(id, std::nullopt, path, /*for_good=*/true);
+  else if (const auto lifted = lift_write_protection(path); lifted) return;
+  else spdlog::warn("write_protection_stays id={} path={} error={}", id.uuid(), path, lifted.error().code);
+  unprotected_ms_[id] = boottime_ms();
 }
 
 Explained<pid_t> Supervisor::spawn(const std::vector<std::string>& arguments, const std::string& log) {

@@ -33,6 +33,9 @@ class Supervisor {
   // Asks the brick's process to end. True: it is gone. `for_good`: the brick will not be served here again, so that a
   // unit is ended too which still waits for the brick's disk, and has no lock yet to be found by.
   bool bring_down(const Id& brick, std::optional<pid_t> server, const std::string& path, bool for_good = false);
+  // Call once the brick's process is gone, unless its disk hangs. Has the write protection lifted that a crash may
+  // have left. After a failure, a later call tries again.
+  void unprotect(const Id& brick, const std::string& path);
   // What the brick is to log to; empty: the journal.
   std::string log_of(const Id& brick) const { return options_.systemd ? "" : brick_log(options_.log_dir, brick); }
   // Puts the brick's log aside and has the brick begin a new one. Returns where the old one is now. Any thread.
@@ -50,6 +53,7 @@ class Supervisor {
 
   const Options options_;
   std::map<Id, Brick> bricks_;
+  std::map<Id, int64_t> unprotected_ms_;  // the recent tries of unprotect() that may have failed
 };
 
 }  // namespace voldfs::mgmt

@@ -6,6 +6,12 @@
 // nearest one: in a script that deletes volumes, one that was deleted before is not a slip of the pen.
 namespace voldfs::mgmt {
 
+// A refused command may have one of these in the field "code" of its reply. Programs act on the code, and people read
+// the sentence beside it.
+inline constexpr const char* kUnknownCommand = "unknown-command";
+inline constexpr const char* kSearchUnfinished = "search-unfinished";     // Repeating the command continues the search.
+inline constexpr const char* kNeededBySnapshots = "needed-by-snapshots";  // The field "snapshots" names them.
+
 inline std::string no_volume(const std::string& name) {
   return "Volume " + name + " does not exist. To list the volumes: voldctl volume list.";
 }

@@ -4,10 +4,10 @@
 # shellcheck source=tests/lib/check.sh
 . "$(dirname "$0")/../lib/check.sh"
 
-for unit in voldbrick@.service voldmgmt.service; do
+for unit in voldbrick-protection@.service voldbrick@.service voldmgmt.service; do
 	[[ -e $build/$unit ]] || continue
 	# A program that is not installed yet would be an error.
-	sed -E "s#^ExecStart=[^ ]*/(vold[a-z]+)#ExecStart=$build/bin/\\1#" "$build/$unit" >"$work/${unit/@./@x.}"
+	sed -E "s#^(ExecStart|ExecStop)=[^ ]*/(vold[a-z]+)#\\1=$build/bin/\\2#" "$build/$unit" >"$work/${unit/@./@x.}"
 	found=$(systemd-analyze verify --man=no --recursive-errors=no "$work/${unit/@./@x.}" 2>&1) || fail "$unit: verify failed"
 	[[ -z $found ]] || fail "$unit: $found"
 done

@@ -38,7 +38,7 @@ def install_voldfs(root, build):
     for helper in ("mount.voldfs", "mount.fuse.voldfs"):
         (root / "usr/sbin" / helper).unlink(missing_ok=True)
         (root / "usr/sbin" / helper).symlink_to("/opt/voldfs/mount.voldfs")
-    for unit in ("voldmgmt.service", "voldbrick@.service"):
+    for unit in ("voldmgmt.service", "voldbrick@.service", "voldbrick-protection@.service"):
         shutil.copy(build / unit, root / "usr/local/lib/systemd/system")
     shutil.copy(SOURCE / "tools/packaging/systemd/voldmgmt.conf", root / "etc/voldfs")
 

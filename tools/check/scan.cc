@@ -10,6 +10,7 @@
 #include <functional>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/replica/log/journal.h"
 #include "brick/replica/view/voter.h"
 #include "brick/store/disk/boot.h"
@@ -372,8 +373,10 @@ namespace {
 Explained<std::unique_ptr<BrickScan>> read_brick(const std::string& path, bool is_locked) {
   auto scan = std::make_unique<BrickScan>();
   scan->path = path;
-  scan->root.reset(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!scan->root) return explain(path + " cannot be opened: " + std::strerror(errno) + ".");
+  // A brick that has crashed is still protected.
+  auto root = open_underneath_protection(path);
+  if (!root) return explain(path + " cannot be opened: " + std::strerror(root.error().code) + ".");
+  scan->root = std::move(*root);
   scan->dot.reset(::openat(scan->root.get(), ".voldfs", kOpenDirectory));
   if (!scan->dot) return explain(path + " is not a brick: it has no .voldfs.");
   if (auto done = read_dot(*scan, is_locked); !done) return explain(done.error());

@@ -1,8 +1,10 @@
 # What `cmake --install` puts beside the programs, and the Debian package. tools/package makes the portable one, and
 # this makes one with the libraries of this system:
 #   cmake --preset package && cmake --build --preset package
-configure_file(tools/packaging/systemd/voldbrick@.service.in ${CMAKE_BINARY_DIR}/voldbrick@.service @ONLY)
-install(FILES ${CMAKE_BINARY_DIR}/voldbrick@.service DESTINATION lib/systemd/system)
+foreach(unit voldbrick@.service voldbrick-protection@.service)
+  configure_file(tools/packaging/systemd/${unit}.in ${CMAKE_BINARY_DIR}/${unit} @ONLY)
+  install(FILES ${CMAKE_BINARY_DIR}/${unit} DESTINATION lib/systemd/system)
+endforeach()
 install(FILES tools/packaging/systemd/voldfs.preset DESTINATION lib/systemd/system-preset RENAME 90-voldfs.preset)
 install(FILES tools/packaging/systemd/voldfs.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME voldfs.conf)
 install(FILES tools/packaging/systemd/voldfs.sysusers.conf DESTINATION lib/sysusers.d RENAME voldfs.conf)

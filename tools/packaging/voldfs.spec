@@ -37,7 +37,7 @@ fi
 # voldmgmt ends first, because it would start the bricks again. The state and the bricks stay.
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
 	systemctl stop voldmgmt.service
-	systemctl stop 'voldbrick@*.service'
+	systemctl stop 'voldbrick@*.service' 'voldbrick-protection@*.service'
 	systemctl disable --quiet voldmgmt.service voldbrick@.service
 fi
 

@@ -24,6 +24,8 @@
 #include "brick/base/config/command_line.h"
 #include "brick/base/config/volume_options.h"
 #include "brick/base/descriptors.h"
+#include "brick/base/disk/brick_processes.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
 #include "brick/base/text/user_text.h"
@@ -48,8 +50,10 @@ DEFINE_string(replica, "", "Id of the replica in the map. --init needs it unless
 DEFINE_bool(first_replica, false,
             "With --init: this directory has the brick's files, and begins a new replica set. Give it only once");
 DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is not a brick");
-DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
-              "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
+DEFINE_bool(unprotect, false, "Only lift the write protection that a crash has left, unless the brick runs");
+DEFINE_uint32(
+    election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
+    "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
 DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
 DEFINE_string(log_level, voldfs::kBrickLogLevelOption.default_value,
               "Lowest level that is logged: debug, info, warn or error");
@@ -73,7 +77,9 @@ bool in_range(const char* flag, uint32_t value, uint32_t least, uint32_t most) {
 
 bool check_lease(const char* flag, uint32_t value) { return in_range(flag, value, 1'000, 600'000); }
 bool check_election(const char* flag, uint32_t value) { return in_range(flag, value, 250, 60'000); }
-bool check_min_free(const char* flag, uint32_t value) { return in_range(flag, value, 0, voldfs::kMinFreeOption.range.high); }
+bool check_min_free(const char* flag, uint32_t value) {
+  return in_range(flag, value, 0, voldfs::kMinFreeOption.range.high);
+}
 bool check_port(const char* flag, uint32_t value) { return in_range(flag, value, 0, 65'535); }
 
 bool check_log_level(const char* flag, const std::string& value) {
@@ -306,6 +312,15 @@ int serve_replica(const voldfs::server::BrickServerOptions& options, const sigse
   return 0;
 }
 
+int unprotect() {
+  if (voldfs::process_of_brick(FLAGS_path)) return 0;
+  const auto lifted = voldfs::lift_write_protection(FLAGS_path);
+  if (lifted) return 0;
+  std::fprintf(stderr, "voldbrick: the write protection of %s cannot be lifted: %s. Run this as root.\n",
+               FLAGS_path.c_str(), std::strerror(lifted.error().code));
+  return kExitRefused;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -313,6 +328,7 @@ int main(int argc, char** argv) {
       "serves one brick of a voldfs volume.\n  voldbrick --path=DIR --map=FILE --listen=ADDRESS:PORT", &argc, &argv);
   if (argc > 1) return usage("Everything is given by flags.");
   if (FLAGS_path.empty()) return usage("--path is needed: the brick's directory.");
+  if (FLAGS_unprotect) return unprotect();
   const auto listen = voldfs::parse_endpoint(FLAGS_listen);
   if (!listen) return usage("--listen=ADDRESS:PORT is needed.");
   if (!is_address_literal(listen->host))
@@ -367,5 +383,6 @@ int main(int argc, char** argv) {
   }
   const auto is_replica = voldfs::replica::prepare_directory(options.store);
   if (!is_replica) return refuse(is_replica.error());
+  options.store.heeds_write_protect = true;
   return *is_replica ? serve_replica(options, ends, report) : serve_brick(options, ends, report);
 }

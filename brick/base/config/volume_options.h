@@ -12,6 +12,7 @@
 
 #include "brick/base/config/address_list.h"
 #include "brick/base/config/snapshot_list.h"
+#include "brick/base/id.h"
 
 // The options of a volume. Management checks and stores them (mgmt/state/options.h); bricks and mounts read them from
 // the map. To add one, declare it here, and list it in kVolumeOptions and in docs/options.md.
@@ -101,6 +102,11 @@ inline constexpr VolumeOption<uint32_t> kMinFreeOption{
     {"brick.min-free", OptionRange{OptionType::kPercent, 0, 50}, "1",
      "A brick with less free space or fewer free inodes than this gets no new files; they go to another brick.",
      OptionFormat::kAny}};
+// Read it by wants_write_protection().
+inline constexpr VolumeOption<bool> kWriteProtectOption{
+    {"brick.write-protect", OptionRange{OptionType::kBool}, "off",
+     "Whether the directory of a running brick is read-only for other programs. The default is on for a volume that "
+     "`volume create` of 0.5.0 or later has made."}};
 inline constexpr VolumeOption<uint32_t> kBrickDownTimeoutOption{
     {"client.brick-down-timeout", OptionRange{OptionType::kSeconds, 0, 86400}, "0",
      "How long an operation waits for a brick that is down before it fails with EIO (client.on-brick-down=wait); 0: "
@@ -162,10 +168,24 @@ inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
      OptionFormat::kAny}};
 
 // Sorted by key.
-inline constexpr OptionInfo kVolumeOptions[] = {
-    kAllowOption,          kRejectOption,       kBrickLogLevelOption, kMinFreeOption,     kBrickDownTimeoutOption,
-    kClientLogLevelOption, kOnBrickDownOption,  kMinInSyncOption,     kThrottleOption,    kClaimsDirectoryOption,
-    kReadOnlyOption,       kHasSnapshotsOption, kUssOption,           kWriteBehindOption, kLockTimeoutOption,
-    kScheduleOption,       kOwnerGidOption,     kOwnerUidOption,      kEncryptionOption,  kDirCopiesOption};
+inline constexpr OptionInfo kVolumeOptions[] = {kAllowOption,           kRejectOption,
+                                                kBrickLogLevelOption,   kMinFreeOption,
+                                                kWriteProtectOption,    kBrickDownTimeoutOption,
+                                                kClientLogLevelOption,  kOnBrickDownOption,
+                                                kMinInSyncOption,       kThrottleOption,
+                                                kClaimsDirectoryOption, kReadOnlyOption,
+                                                kHasSnapshotsOption,    kUssOption,
+                                                kWriteBehindOption,     kLockTimeoutOption,
+                                                kScheduleOption,        kOwnerGidOption,
+                                                kOwnerUidOption,        kEncryptionOption,
+                                                kDirCopiesOption};
+
+// Returns the id for a volume whose bricks are protected by default. It is a UUID of version 8, where other volumes
+// have version 4. The id carries the default because every release stores it unchanged. An option in the command that
+// creates the volume would need a new format of the cluster's log, and so lock older nodes out.
+inline Id new_protected_volume_id() { return Id::random_marked(); }
+inline bool wants_write_protection(const Id& volume, const OptionValues& options) {
+  return kWriteProtectOption.stored(options).value_or(volume.is_marked());
+}
 
 }  // namespace voldfs

@@ -5,6 +5,7 @@
 
 #include <cerrno>
 
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs {
@@ -31,7 +32,19 @@ DiskHealth disk_health(int dot) {
 
 DiskHealth disk_health(const std::string& brick_path) {
   const unique_fd dot(::open((brick_path + "/.voldfs").c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-  return dot ? disk_health(dot.get()) : health_after(Error::from_errno());
+  if (!dot) return health_after(Error::from_errno());
+  const DiskHealth health = disk_health(dot.get());
+  if (health != DiskHealth::kReadOnly) return health;
+  // A descriptor of a protection that has just been lifted stays read-only, so the path is tried again.
+  if (!is_write_protected(brick_path)) {
+    const unique_fd again(::open((brick_path + "/.voldfs").c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+    return again ? disk_health(again.get()) : health_after(Error::from_errno());
+  }
+  // A file system that was shut down refuses to open a file for reading too.
+  if (!unique_fd(::openat(dot.get(), "lock", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)) &&
+      health_after(Error::from_errno()) == DiskHealth::kFailed)
+    return DiskHealth::kFailed;
+  return is_read_only_underneath(brick_path) ? DiskHealth::kReadOnly : DiskHealth::kOk;
 }
 
 DiskHealth parse_disk_health(std::string_view text) {

@@ -13,6 +13,7 @@ namespace voldfs {
 VOLDFS_ENUM(DiskHealth, kOk, kReadOnly, kFailed);
 
 // Writes nothing. Blocks if the disk hangs. A missing brick is no fault of its disk: the result is kOk.
+// Nor is the brick's write protection.
 DiskHealth disk_health(const std::string& brick_path);
 // The same for an open `.voldfs` directory.
 DiskHealth disk_health(int dot);

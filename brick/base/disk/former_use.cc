@@ -42,11 +42,15 @@ bool holds_files(const std::string& directory) {
   return static_cast<bool>(error);
 }
 
+bool is_glusterfs_brick(const std::string& directory) {
+  struct stat st {};
+  return holds_files(directory) && (::lstat((directory + "/.glusterfs").c_str(), &st) == 0 ||
+                                    has_attribute(directory, "trusted.glusterfs.volume-id"));
+}
+
 std::string former_use(const std::string& directory, const std::string& mark) {
   if (!holds_files(directory)) return "";
-  struct stat st {};
-  if (::lstat((directory + "/.glusterfs").c_str(), &st) == 0 ||
-      has_attribute(directory, "trusted.glusterfs.volume-id")) {
+  if (is_glusterfs_brick(directory)) {
     return "it is a brick of GlusterFS. When its volume is stopped for good: voldctl brick clean-glusterfs " +
            directory + ".";
   }

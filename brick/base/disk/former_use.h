@@ -18,6 +18,9 @@ bool may_see_trusted();
 // Also if that cannot be seen.
 bool holds_files(const std::string& directory);
 
+// Whether it holds the files of a GlusterFS brick, which former_use() advises to clean.
+bool is_glusterfs_brick(const std::string& directory);
+
 // Why a new brick would hide or lose files that are there, and what to do about them: "it ..."; empty: it would not.
 // `mark`: of the brick that it is to become; one that has lost its `.voldfs` gets it back. Empty: of a new one.
 std::string former_use(const std::string& directory, const std::string& mark = {});

@@ -1,6 +1,7 @@
 #include "brick/base/disk/listing.h"
 
 #include <fcntl.h>
+#include <unistd.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -65,6 +66,28 @@ bool walk_tree(int dir, const char* path, const std::function<Walk(const WalkedE
       on_failure({above, name.c_str(), whole.erase(size)}, listed.error());
   }
   return verdict != Walk::kStop;
+}
+
+Result<void> remove_tree(int dir, const std::string& path) {
+  std::vector<std::string> directories{path};
+  Result<void> removed;
+  const auto remove = [&](const WalkedEntry& entry) {
+    struct statx status {};
+    if (entry.type != DT_DIR) {
+      if (::unlinkat(entry.dir, entry.name, 0) != 0 && errno != ENOENT) removed = fail_errno();
+    } else if (::statx(entry.dir, entry.name, AT_SYMLINK_NOFOLLOW, 0, &status) != 0) {
+      removed = fail_errno();
+    } else if (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) {
+      removed = fail(EBUSY);
+    } else {
+      directories.push_back(path + entry.path);
+    }
+    return removed ? Walk::kGoOn : Walk::kStop;
+  };
+  walk_tree(dir, path.c_str(), remove, [&](const WalkedEntry&, Error error) { removed = fail(error); });
+  for (; removed && !directories.empty(); directories.pop_back())
+    if (::unlinkat(dir, directories.back().c_str(), AT_REMOVEDIR) != 0) removed = fail_errno();
+  return removed;
 }
 
 }  // namespace voldfs

@@ -33,4 +33,7 @@ enum class Walk : uint8_t { kGoOn, kSkipBelow, kStop };
 bool walk_tree(int dir, const char* path, const std::function<Walk(const WalkedEntry&)>& visit,
                const std::function<void(const WalkedEntry&, Error)>& on_failure = {});
 
+// Removes the directory `path` in `dir` with all that is in it. It stops with EBUSY at a mount point.
+Result<void> remove_tree(int dir, const std::string& path);
+
 }  // namespace voldfs

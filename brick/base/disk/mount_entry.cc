@@ -31,14 +31,15 @@ std::optional<MountEntry> parse_mount_line(const std::string& line) {
   MountEntry entry;
   unsigned major_number = 0, minor_number = 0;
   char colon = 0;
-  std::string skipped, root, directory, options, super_options;
+  std::string root, directory, options, super_options;
   std::istringstream fields(line);
-  fields >> entry.id >> skipped >> major_number >> colon >> minor_number;
+  fields >> entry.id >> entry.parent >> major_number >> colon >> minor_number;
   // Only a space ends a path: other white space, such as a carriage return, is not escaped.
   std::getline(std::getline(fields.ignore(), root, ' '), directory, ' ') >> options;
   const size_t dash = line.find(" - ");
   if (!fields || dash == std::string::npos) return std::nullopt;
   entry.number = makedev(major_number, minor_number);
+  entry.is_mounted_read_only = options.starts_with("ro");
   entry.root = unescape_octal(root);
   entry.directory = unescape_octal(directory);
   std::istringstream rest(escape_invalid_utf8(line.substr(dash + 3)));

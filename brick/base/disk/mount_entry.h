@@ -17,7 +17,9 @@ struct MountEntry {
   std::string directory;
   // As /proc/mounts shows them, in UTF-8 and with the kernel's escapes such as \040. No options: a field is missing.
   std::string type, device, options;
-  std::string root{};  // the directory of the file system that is mounted
+  std::string root{};                 // the directory of the file system that is mounted
+  uint64_t parent = 0;                // the id of the mount on which this one lies
+  bool is_mounted_read_only = false;  // by a flag of this mount, whatever the file system itself allows
 };
 
 std::vector<MountEntry> parse_mountinfo(const std::string& text);

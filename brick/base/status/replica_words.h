@@ -9,7 +9,7 @@ VOLDFS_ENUM(Role, kPrimary, kSecondary, kWitness);
 VOLDFS_ENUM(PeerState, kInSync, kCatchingUp, kHealing, kAway, kWitness);
 VOLDFS_ENUM(Slowness, kNone, kLink, kDisk);
 VOLDFS_ENUM(EntryState, kSettled, kNeedsFsck, kTied, kWithheld, kDamaged);
-VOLDFS_ENUM(EntryContent, kNone, kRanges, kWhole);
+VOLDFS_ENUM(EntryContent, kNone, kRanges, kWhole, kTree);
 
 // What a replica knows of its own tree, from the worst candidate for primary to the best.
 VOLDFS_ENUM(Condition,

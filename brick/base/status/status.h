@@ -98,16 +98,18 @@ struct QuarantineEntry {
   OpenEnum<EntryContent> content;
   bool disputed = false;
   int64_t time = 0;
-  uint64_t bytes = 0;
-  VOLDFS_FIELDS(id, path, reason, state, content, disputed, time, bytes);
+  uint64_t bytes = 0;    // 0 for a tree, which is not measured
+  bool foreign = false;  // Another program has put it into the brick, so it has never been part of the volume.
+  VOLDFS_FIELDS(id, path, reason, state, content, disputed, time, bytes, foreign);
 };
 
 struct Quarantine {
   uint64_t disputed = 0, unrepaired = 0, unexplained = 0, bytes = 0, disputed_bytes = 0, disputed_bytes_max = 0;
   Nullable<QuarantineEntry> newest{}, newest_unrepaired{};  // of the disputed entries
   uint64_t last_copies = 0;                                 // entries that may hold the only sound copy of their file
+  Nullable<QuarantineEntry> dropped{};  // tells that unexplained copies were deleted for lack of space
   VOLDFS_FIELDS(disputed, unrepaired, unexplained, bytes, disputed_bytes, disputed_bytes_max, newest, newest_unrepaired,
-                last_copies);
+                last_copies, dropped);
 };
 
 struct Replica {
@@ -209,6 +211,9 @@ struct Brick {
   Optional<OpenEnum<DiskHealth>> disk{};
   Optional<std::string> trouble{}, encryption{}, secret_id{};
   Optional<std::string> version{};  // none: before 0.4.0
+  // Whether other programs see its directory read-only. A brick that is down has this only if a crash has left it so.
+  Optional<bool> write_protected{};
+  Optional<std::string> write_protection_error{};  // why it is not protected although brick.write-protect is on
   Optional<int64_t> pid{}, since{}, rotation_ends{}, longest_request_ms{};
   Optional<uint64_t> map_version{}, total_bytes{}, free_bytes{}, total_inodes{}, free_inodes{}, pinned_files{};
   Optional<FileSystem> file_system{};
@@ -222,9 +227,9 @@ struct Brick {
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
-                secret_id, version, pid, since, rotation_ends, longest_request_ms, map_version, total_bytes, free_bytes,
-                total_inodes, free_inodes, pinned_files, file_system, unreadable, clients, replica, mover, jobs,
-                snapshots, operations, uptime_s, open_files);
+                secret_id, version, write_protected, write_protection_error, pid, since, rotation_ends,
+                longest_request_ms, map_version, total_bytes, free_bytes, total_inodes, free_inodes, pinned_files,
+                file_system, unreadable, clients, replica, mover, jobs, snapshots, operations, uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
   bool has_faulty_disk() const { return disk.has_value() && *disk != DiskHealth::kOk; }

@@ -22,9 +22,8 @@ bool may_be_deferred(const InodeState& file) {
 
 void Deferral::insist(const Region& region) {
   if (!is_on_) return;
-  const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
-  if (insisted_.size() < kDeferredRangesMax) insisted_.add(region.inode, limit);
-  else insisted_.add_joined(region.inode, limit);
+  if (insisted_.size() < kDeferredRangesMax) insisted_.add(region.inode, region.end_key());
+  else insisted_.add_joined(region.inode, region.end_key());
 }
 
 bool Deferral::take(const InodeWork& work, const LinkedInode& file) {

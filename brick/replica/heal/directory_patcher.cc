@@ -6,8 +6,9 @@
 
 #include <algorithm>
 
-#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
+#include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/inode_path.h"
 
 namespace voldfs::replica {
@@ -34,7 +35,28 @@ Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchSt
   return set_entry(key, dir, step.name.c_str(), step.inode);
 }
 
-Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted) {
+// The kernel always knows the path of a directory, but may not know those of the files below it.
+Result<LinkedInode> DirectoryPatcher::open_in_tree(const InodeKey& key, bool is_suspect) {
+  auto inode = open_linked(tree_, key);
+  if (!inode || key <= store::kDotKey) return inode;
+  const int fd = inode->fd.get();
+  const bool is_directory = S_ISDIR(inode->state.stat.mode);
+  if (is_suspect && !is_directory ? tree_.cached_path(fd).has_value() : !tree_.is_moved_out(fd)) return inode;
+  auto forgotten = recorder_.will_change({Item::Kind::kAttributes, key});
+  if (forgotten && is_directory) {
+    walk_tree(fd, ".", [&](const WalkedEntry& entry) {
+      if (const auto below = tree_.key_at(entry.dir, entry.name)) forgotten = tree_.forget(*below);
+      return forgotten ? Walk::kGoOn : Walk::kStop;
+    });
+  }
+  return forgotten.and_then([&] { return tree_.forget(key); }).and_then([]() -> Result<LinkedInode> {
+    return fail(ESTALE);
+  });
+}
+
+// `is_sound`: the primary can give the inode, so this replica's copy is not needed.
+Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
+                                         bool is_sound) {
   const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
   if (!present) return leave_to_fsck(present.error(), key, name, wanted.key);
   if (*present == wanted) return {};
@@ -44,7 +66,8 @@ Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const cha
     auto removed = staging_.put(key, dir, name, present->key == wanted.key ? InodeKey{} : present->key);
     if (!removed) return removed;
   }
-  return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted);
+  const bool is_suspect = is_sound && salvage_.quarantine().mark_of(key) != Mark::kNone;
+  return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted, is_suspect);
 }
 
 // What is here may be the sound copy, and stays. A free name gets a withheld inode, so that it gives EIO and not
@@ -58,29 +81,31 @@ Result<void> DirectoryPatcher::set_doubtful_entry(const InodeKey& key, int dir, 
     const bool may_be_replaced = *present != wanted && salvage_.is_explained(key, name);
     return salvage_.skip(present->key, may_be_replaced ? std::optional(path) : std::nullopt);
   }
-  const auto skipped = salvage_.skip(wanted.key, open_linked(tree_, wanted.key) ? std::nullopt : std::optional(path));
-  return skipped ? set_entry(key, dir, name, wanted) : skipped;
+  const auto skipped = salvage_.skip(wanted.key, open_in_tree(wanted.key) ? std::nullopt : std::optional(path));
+  return skipped ? set_entry(key, dir, name, wanted, false) : skipped;
 }
 
 Result<void> DirectoryPatcher::leave_to_fsck(Error error, const InodeKey& key, const std::string& name,
                                              const InodeKey& wanted) {
-  if (!is_damage(error, tree_.dot())) return fail(error);
+  if (!tree_.is_damage(error)) return fail(error);
   const std::string path = path_of(tree_, key);
-  if (auto marked = salvage_.leave_to_fsck(key, path, Mark::kDamaged); !marked) return marked;
+  if (auto marked = salvage_.leave_to_fsck(key, path, Mark::kDamaged, error.code == EXDEV); !marked) return marked;
   if (wanted.is_none() || open_linked(tree_, wanted)) return {};
   return salvage_.leave_to_fsck(wanted, path_below(path, name), Mark::kWithheld);
 }
 
 Result<void> DirectoryPatcher::remove_unlisted(const InodeKey& key, int dir, ListingPart part) {
   std::ranges::sort(listed_);
+  quarantine_foreign_entries(tree_, salvage_.quarantine(), dir, key, /*is_past_first_heal=*/true);
   if (const auto listable = check_listing(dir); !listable) return leave_to_fsck(listable.error(), key, "", {});
   return each_tree_name(dir, key, part, [&](const char* name) {
     return std::ranges::binary_search(listed_, fingerprint(name)) ? Result<void>() : set_entry(key, dir, name, {});
   });
 }
 
-Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted) {
-  const auto known = open_linked(tree_, wanted.key);
+Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
+                                     bool is_suspect) {
+  const auto known = open_in_tree(wanted.key, is_suspect);
   if (!known && known.error().code != ESTALE) return fail(known.error());
   if (!known || identity_of(wanted.key, known->state) != wanted) {
     // A file's data is needed once its size is known.
@@ -117,7 +142,7 @@ Result<DirectoryPatcher::Origin> DirectoryPatcher::prepare_move(const InodeKey& 
   if (key <= store::kDotKey) return fail(EBUSY);
   unique_fd parent(::openat(dir, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!parent) return fail_errno();
-  auto name = name_in_parent(parent.get(), dir);
+  auto name = name_in_parent(tree_, parent.get(), dir);
   if (!name) return fail(name.error());
   const auto parent_key = tree_.key_of(parent.get());
   if (!parent_key && parent_key.error().code != ENODATA) return fail(parent_key.error());

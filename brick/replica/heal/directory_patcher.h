@@ -14,14 +14,19 @@ class DirectoryPatcher {
   DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, Staging& staging);
 
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
+  // As open_linked(), but a heal never touches what somebody has moved out of the tree. Such an inode loses its key,
+  // and the result is ESTALE, so that a new one is made. With `is_suspect` it is moved out unless it is known not to
+  // be.
+  Result<LinkedInode> open_in_tree(const InodeKey& key, bool is_suspect = false);
 
  private:
-  Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+  Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
+                         bool is_sound = true);
   Result<void> set_doubtful_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
   // Returns `error` unless it is damage. `wanted`: what the name should lead to, if anything.
   Result<void> leave_to_fsck(Error error, const InodeKey& key, const std::string& name, const InodeKey& wanted);
   Result<void> remove_unlisted(const InodeKey& key, int dir, ListingPart part);
-  Result<void> place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+  Result<void> place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted, bool is_suspect);
   Result<void> move_directory(const InodeKey& key, int inode, int dir, const char* name);
   uint64_t fingerprint(std::string_view name) const;
 

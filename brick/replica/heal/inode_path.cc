@@ -1,27 +1,16 @@
 #include "brick/replica/heal/inode_path.h"
 
 #include <fcntl.h>
-#include <linux/limits.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <map>
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/text/user_text.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/store/disk/magic_link.h"
 
 namespace voldfs::replica {
 namespace {
-
-// Only a hint: the kernel knows no path of a file that was opened by its handle alone, and tells none that is too long.
-std::string cached_path(int fd) {
-  std::string path(PATH_MAX, '\0');
-  const ssize_t size = ::readlink(store::MagicLink(fd).c_str(), path.data(), path.size());
-  path.resize(size < 0 ? 0 : static_cast<size_t>(size));
-  return path;
-}
 
 // 0: there is none.
 ino_t inode_number_at(int dir, const std::string& path) {
@@ -32,8 +21,7 @@ ino_t inode_number_at(int dir, const std::string& path) {
 }  // namespace
 
 std::string known_path_of(const Tree& tree, int fd) {
-  const std::string root = cached_path(tree.root()), whole = cached_path(fd);
-  const std::string path = whole.starts_with(root + "/") ? whole.substr(root.size()) : "/";
+  const std::string path = tree.cached_path(fd).value_or("/");
   return inode_number_at(tree.root(), "." + path) == inode_number_at(fd, "") ? escape_invalid_utf8(path) : "";
 }
 
@@ -68,10 +56,10 @@ std::string path_below(const std::string& dir, const std::string& name) {
   return name.empty() ? dir : dir + (dir.ends_with('/') ? "" : "/") + escape_invalid_utf8(name);
 }
 
-Result<std::string> name_in_parent(int parent, int dir) {
+Result<std::string> name_in_parent(const Tree& tree, int parent, int dir) {
   const ino_t number = inode_number_at(dir, "");
   if (number == 0) return fail_errno();
-  std::string name = cached_path(dir);
+  std::string name = tree.cached_path(dir).value_or("");
   name.erase(0, name.rfind('/') + 1);
   if (inode_number_at(parent, name) == number) return name;
   name.clear();

@@ -18,6 +18,6 @@ std::string known_path_of(const Tree& tree, int fd);
 std::string path_below(const std::string& dir, const std::string& name);
 
 // The name that the directory `dir` has in `parent`.
-Result<std::string> name_in_parent(int parent, int dir);
+Result<std::string> name_in_parent(const Tree& tree, int parent, int dir);
 
 }  // namespace voldfs::replica

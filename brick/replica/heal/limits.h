@@ -47,8 +47,8 @@ inline constexpr int64_t kLinkCheckMs = 50;
 inline constexpr uint64_t kDisputedPercentMax = 10, kUnexplainedPercentMax = 2;  // of the disk
 inline constexpr uint64_t kDisputedEntriesMax = 10'000, kUnexplainedEntriesMax = 4'096;
 inline constexpr uint64_t kUnexplainedFreePercentMin = 10;  // of blocks and inodes; below it, such copies go
-inline constexpr int64_t kUnexplainedKeptSeconds = int64_t{7} * 24 * 3600;
-inline constexpr size_t kExpiredAtOnceMax = 256;
+inline constexpr size_t kTrimmedAtOnceMax = 256;
+inline constexpr size_t kForeignEntriesMax = 16;  // Further foreign names of one directory share one entry.
 inline constexpr uint64_t kKeptWholeBytesMax = uint64_t{4} << 20;  // of a larger file only the replaced ranges are kept
 inline constexpr uint64_t kExplanationsSentMax = uint64_t{1} << 20;  // records in one heal; the rest explains nothing
 

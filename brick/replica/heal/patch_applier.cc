@@ -108,7 +108,7 @@ std::string PatchApplier::failed_path() const {
 }
 
 Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
-  const auto inode = open_linked(tree_, patch.key);
+  const auto inode = directories_.open_in_tree(patch.key);
   if (!inode && inode.error().code != ESTALE) {
     if (patch.key <= store::kDotKey || !is_damage(inode.error(), tree_.dot())) return fail(inode.error());
     if (auto marked = salvage_.leave_to_fsck(patch.key, path_of(tree_, patch.key), Mark::kWithheld); !marked)

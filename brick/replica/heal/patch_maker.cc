@@ -90,8 +90,8 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
     return is_sound && deferral_.take(work, *inode) ? Result<void>() : describe_file(subject, *inode, work);
   }
   // An entry without a key may stand where the target has the file. In a full heal it may be older than the set.
-  const bool adopts = *copying == SourceDamage::Copying::kAsUsual || progress_.is_full;
-  return describe_directory(subject, inode->fd.get(), work, adopts ? MissingKey::kGive : MissingKey::kLeave);
+  const bool gives_keys = *copying == SourceDamage::Copying::kAsUsual || progress_.is_full;
+  return describe_directory(subject, inode->fd.get(), work, gives_keys ? MissingKey::kGive : MissingKey::kLeave);
 }
 
 Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const InodeWork& work, MissingKey missing) {
@@ -117,7 +117,7 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
 }
 
 Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name, MissingKey missing) {
-  auto inode = identify_entry(tree_, fd, name, missing);
+  auto inode = identify_entry(tree_, fd, name, tree_.has_appeared(fd, dir->key, name) ? MissingKey::kLeave : missing);
   if (!inode && damage_.is_skippable(inode.error())) return describe_unreadable_entry(dir, name, inode.error());
   if (!inode && failed_.is_none()) failed_name_ = name;
   if (!inode) return fail(inode.error());

@@ -15,7 +15,7 @@
 #include "brick/base/text/json_input.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/inode_state.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"
@@ -26,10 +26,17 @@ namespace {
 // The kind is in the name, so that it outlasts a description which a power loss has torn. The first sorts first.
 constexpr std::string_view kDisputedPrefix = "disputed-", kUnexplainedPrefix = "unexplained-";
 constexpr std::string_view kDescriptionSuffix = ".json";
+// Releases before 0.5.0 store no flags, and search the reason for these very sentences.
+constexpr std::string_view kMayBeLastCopy = " What is kept may be the only sound copy.",
+                           kRemoved = " The heal removed this file.";
 
 Result<void> write_description(int folder, const QuarantineEntry& entry) {
   const std::string text = nlohmann::json{{"path", entry.path},
-                                          {"reason", entry.reason},
+                                          {"reason", entry.reason.text},
+                                          {"last_copy", entry.reason.may_be_last_copy},
+                                          {"removal", entry.reason.is_removal},
+                                          {"foreign", entry.reason.is_foreign},
+                                          {"dropped", entry.reason.is_dropped},
                                           {"time", entry.time},
                                           {"key", {entry.inode.term, entry.inode.serial}},
                                           {"name", entry.name},
@@ -47,29 +54,37 @@ Result<void> write_description(int folder, const QuarantineEntry& entry) {
   return written;
 }
 
-Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id) {
+void measure_content(int folder, QuarantineEntry& entry) {
   using enum status::EntryContent;
-  QuarantineEntry entry{.id = id, .is_disputed = id.starts_with(kDisputedPrefix)};
   struct stat content {};
-  const bool has_content = ::fstatat(folder, id.c_str(), &content, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT;
-  entry.content = has_content ? kRanges : kNone;
-  entry.bytes = static_cast<uint64_t>(content.st_blocks) * S_BLKSIZE;
+  const bool has_content = ::fstatat(folder, entry.id.c_str(), &content, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT;
+  entry.content = !has_content ? kNone : S_ISDIR(content.st_mode) ? kTree : entry.content == kWhole ? kWhole : kRanges;
+  entry.bytes = entry.content == kTree ? 0 : static_cast<uint64_t>(content.st_blocks) * S_BLKSIZE;
+  if (entry.time == 0) entry.time = content.st_ctime;
+}
+
+Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id) {
+  QuarantineEntry entry{.id = id, .is_disputed = id.starts_with(kDisputedPrefix)};
   const auto text = store::read_small_file(folder, (id + std::string(kDescriptionSuffix)).c_str());
   if (!text && text.error().code != ENOENT && entry.is_disputed) return fail(text.error());  // it may withhold a file
   const nlohmann::json about = parse_json_or_null(text.value_or(""), kSmallJson);
   try {
     about.at("path").get_to(entry.path);
-    about.at("reason").get_to(entry.reason);
+    const std::string& reason = about.at("reason").get_to(entry.reason.text);
+    entry.reason.may_be_last_copy = about.value("last_copy", reason.find(kMayBeLastCopy) != std::string::npos);
+    entry.reason.is_removal = about.value("removal", reason.ends_with(kRemoved));
+    entry.reason.is_foreign = about.value("foreign", false);
+    entry.reason.is_dropped = about.value("dropped", false);
     about.at("time").get_to(entry.time);
     entry.inode = {about.at("key").at(0).get<uint64_t>(), about.at("key").at(1).get<uint64_t>()};
     about.at("name").get_to(entry.name);
     entry.is_open = entry.is_disputed && about.at("open").get<bool>();
     entry.mark = std::clamp(static_cast<Mark>(about.at("mark").get<uint8_t>()), Mark::kTied, Mark::kWithheld);
-    if (has_content && about.at("whole").get<bool>()) entry.content = kWhole;
+    if (about.at("whole").get<bool>()) entry.content = QuarantineEntry::Content::kWhole;
   } catch (const nlohmann::json::exception&) {
     entry.reason = "Its description cannot be read.";
-    entry.time = content.st_ctime;
   }
+  measure_content(folder, entry);
   return entry;
 }
 
@@ -77,10 +92,24 @@ Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id)
 Result<void> unlink_if_present(int folder, const std::string& name) {
   const unique_fd file(::openat(folder, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   if (!file) return errno == ENOENT ? Result<void>() : fail_errno();
-  return while_unprotected(file.get(), [&] { return call_result(::unlinkat(folder, name.c_str(), 0)); });
+  return while_unprotected(file.get(), [&] {
+    return ::unlinkat(folder, name.c_str(), 0) == 0 ? Result<void>()
+           : errno == EISDIR                        ? remove_tree(folder, name)
+                                                    : fail_errno();
+  });
 }
 
 }  // namespace
+
+Reason as_last_copy(Reason reason) {
+  if (!std::exchange(reason.may_be_last_copy, true)) reason.text += kMayBeLastCopy;
+  return reason;
+}
+
+Reason as_removal(Reason reason) {
+  if (!std::exchange(reason.is_removal, true)) reason.text += kRemoved;
+  return reason;
+}
 
 Result<std::unique_ptr<Quarantine>> Quarantine::open(int dot) {
   const auto size = disk_bytes(dot);
@@ -160,12 +189,39 @@ Result<void> Quarantine::close_entries(const std::function<bool(const Quarantine
   return closed;
 }
 
-void Quarantine::expire() {
+Result<void> Quarantine::keep_foreign(const std::string& path,
+                                      const std::function<Result<void>(int dir, const char* name)>& move) {
+  QuarantineEntry entry{.is_disputed = true, .path = path, .content = QuarantineEntry::Content::kWhole};
+  entry.reason = "Another program has put this into the brick's directory. It is not part of the volume.";
+  entry.reason.is_foreign = true;
+  const auto folder = summary().disputed.entries < kDisputedEntriesMax ? open_folder() : fail(EDQUOT);
+  if (!folder) return fail(folder.error());
+  const auto kept = save(entry).and_then([&] { return move(folder->get(), entry.id.c_str()); });
+  if (!kept) return discard(entry.id).and_then([&] { return kept; });
+  spdlog::warn("foreign_entry_kept path={:?} id={}", path, entry.id);
+  measure_content(folder->get(), entry);
+  const MutexLock lock(mutex_);
+  remember(entry);
+  return {};
+}
+
+// If the disk is full, the entry holds until the process ends.
+void Quarantine::note_dropped(const std::string& path) {
+  if (summary().dropped) return;
+  QuarantineEntry entry{.path = path.empty() ? "?" : path};
+  entry.reason =
+      "A heal has replaced this copy after a crash, and there is no space to keep it. Others may have gone too.";
+  entry.reason.is_dropped = true;
+  spdlog::warn("quarantine_copies_dropped first={:?}", entry.path);
+  if (const auto saved = save(entry); !saved) spdlog::warn("quarantine_entry_unwritten error={}", saved.error().code);
+}
+
+void Quarantine::trim() {
   if (summary().unexplained.entries == 0) return;
-  for (const QuarantineEntry& entry : list(std::string(kUnexplainedPrefix), kExpiredAtOnceMax)) {
-    const bool is_old = std::time(nullptr) - entry.time >= kUnexplainedKeptSeconds;
-    // Half of the room is left to the next heal.
-    if (!is_old && has_room(false, summary().unexplained)) return;
+  for (const QuarantineEntry& entry : list(std::string(kUnexplainedPrefix), kTrimmedAtOnceMax)) {
+    if (has_room(false, summary().unexplained)) return;  // Half of the room is left to the next heal.
+    if (entry.reason.is_dropped || entry.is_open) continue;
+    note_dropped(entry.path);
     const auto discarded = discard(entry.id);
     if (discarded || discarded.error().code == EBUSY || discarded.error().code == ENOENT) continue;
     spdlog::warn("quarantine_entry_stays id={} error={}", entry.id, discarded.error().code);
@@ -218,7 +274,8 @@ Result<void> Quarantine::raise(QuarantineEntry wanted) {
     const bool is_graver = wanted.mark > known->mark || (wanted.needs_fsck && !known->needs_fsck);
     const bool finds_path = !known->path.starts_with('/') && wanted.path.starts_with('/');
     if (!is_graver && !finds_path) return {};
-    if (is_graver && !known->needs_fsck) known->reason = wanted.reason;
+    if (is_graver && !known->needs_fsck)
+      known->reason = known->may_be_last_copy() ? as_last_copy(wanted.reason) : wanted.reason;
     if (finds_path) known->path = wanted.path;
     known->mark = std::max(known->mark, wanted.mark);
     known->needs_fsck |= wanted.needs_fsck;
@@ -226,8 +283,13 @@ Result<void> Quarantine::raise(QuarantineEntry wanted) {
   } else if (unrepaired_.load() >= kDisputedEntriesMax) {
     return fail(EDQUOT);
   }
-  spdlog::warn("copy_damaged path={:?} reason={:?}", wanted.path, wanted.reason);
+  spdlog::warn("copy_damaged path={:?} reason={:?}", wanted.path, wanted.reason.text);
   return save(wanted);
+}
+
+void Quarantine::raise_or_log(QuarantineEntry wanted) {
+  if (const auto raised = raise(std::move(wanted)); !raised)
+    spdlog::warn("dispute_unwritten error={}", raised.error().code);
 }
 
 bool Quarantine::is_disk_short() const {
@@ -259,7 +321,7 @@ std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t c
 Quarantine::Summary Quarantine::summary() const {
   const MutexLock lock(mutex_);
   Summary summary{disputed_, unexplained_, unrepaired_.load(), disk_bytes_ / 100 * kDisputedPercentMax,
-                  {},        {},           last_copies_};
+                  {},        {},           dropped_,           last_copies_};
   std::string_view newest;
   for (const auto& [inode, id] : open_)
     if (id.starts_with(kDisputedPrefix)) newest = std::max<std::string_view>(newest, id);
@@ -276,6 +338,7 @@ void Quarantine::remember(const QuarantineEntry& entry) {
   if (entry.is_open) open_.emplace(entry.inode, entry.id);
   Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
   if (entry.may_be_last_copy()) ++last_copies_;
+  if (entry.reason.is_dropped) dropped_ = entry;
   ++usage.entries;
   usage.bytes += entry.bytes;
 }
@@ -290,6 +353,7 @@ void Quarantine::forget(const std::string& id) {
   if (entry.is_open && entry.is_disputed) --unrepaired_;
   Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
   if (entry.may_be_last_copy()) --last_copies_;
+  if (entry.reason.is_dropped) dropped_.reset();
   --usage.entries;
   usage.bytes -= entry.bytes;
 }

@@ -20,9 +20,20 @@ namespace voldfs::replica {
 
 inline constexpr const char* kQuarantineFolder = "quarantine";  // in .voldfs
 
-// In the reason of an entry whose copy has lost without any evidence against it. Stored entries have these very words.
-inline constexpr std::string_view kMayBeLastCopy = " What is kept may be the only sound copy.";
-inline std::string as_last_copy(std::string reason) { return reason.append(kMayBeLastCopy); }
+// Why an entry exists. People read the text, and programs read only the flags.
+struct Reason {
+  Reason(std::string sentences = "") : text(std::move(sentences)) {}
+  Reason(const char* sentences) : text(sentences) {}
+
+  std::string text;
+  bool may_be_last_copy = false;  // The copy has lost without any evidence against it.
+  bool is_removal = false;        // The entry only carries a dispute from a removed name to its inode.
+  bool is_foreign = false;        // Another program has put the content into the brick.
+  bool is_dropped = false;        // The entry tells that unexplained copies were deleted for lack of space.
+};
+// Both set the flag, and append a sentence for it.
+Reason as_last_copy(Reason reason);
+Reason as_removal(Reason reason);
 
 // What an open dispute says of this replica's copy of its inode (docs/design/damage.md).
 enum class Mark : uint8_t {
@@ -37,9 +48,9 @@ struct QuarantineEntry {
   using Content = status::EntryContent;
 
   std::string id{};          // also the name of the content's file
-  bool is_disputed = false;  // otherwise a crash may explain the difference, and the entry expires
+  bool is_disputed = false;  // otherwise a crash may explain the difference, and it may be dropped
   std::string path{};        // from the brick's root; empty: not known
-  std::string reason{};
+  Reason reason{};
   int64_t time = 0;  // seconds since 1970
   InodeKey inode{};
   std::string name{};          // it is about this entry of the directory `inode`; escaped as `path` is
@@ -49,9 +60,7 @@ struct QuarantineEntry {
   Content content = Content::kNone;
   uint64_t bytes = 0;  // that the content takes on the disk
 
-  bool may_be_last_copy() const {
-    return is_disputed && content != Content::kNone && reason.find(kMayBeLastCopy) != std::string::npos;
-  }
+  bool may_be_last_copy() const { return is_disputed && content != Content::kNone && reason.may_be_last_copy; }
 };
 
 // `.voldfs/quarantine/` (docs/reference/disk-format.md): its entries, and the bounds on them. Salvage fills it.
@@ -65,7 +74,7 @@ class Quarantine {
     Usage disputed, unexplained;
     uint64_t unrepaired = 0;   // open disputes
     uint64_t limit_bytes = 0;  // of the disputed entries
-    std::optional<QuarantineEntry> newest_disputed, newest_unrepaired;
+    std::optional<QuarantineEntry> newest_disputed, newest_unrepaired, dropped;
     uint64_t last_copies = 0;
   };
 
@@ -81,8 +90,13 @@ class Quarantine {
   Result<void> discard(const std::string& id, bool also_open = false);
   // Closes the open entries that `is_settled` selects. It is called under the lock.
   Result<void> close_entries(const std::function<bool(const QuarantineEntry&)>& is_settled);
-  // Discards undisputed entries: the old ones, those beyond their bounds, and all if the disk is short of room.
-  void expire();
+  // Discards the oldest undisputed entries while they exceed their bounds, and all if the disk is short of space.
+  void trim();
+  // Leaves an entry that warns the administrator, because the unexplained copy of `path` may have been the sound one.
+  void note_dropped(const std::string& path);
+  // Adds a settled entry for what another program has put at `path`. `move` puts it under a name in a directory.
+  Result<void> keep_foreign(const std::string& path,
+                            const std::function<Result<void>(int dir, const char* name)>& move);
 
   bool may_hold_last_copy(const std::string& id) const;
   // An open entry about the inode itself, or about that name in it, or without `name` about either. A disputed one
@@ -96,6 +110,7 @@ class Quarantine {
   // Opens a dispute about `wanted.inode` and `wanted.name`, or makes the open one graver. It does not sync. EDQUOT:
   // there are too many.
   Result<void> raise(QuarantineEntry wanted);
+  void raise_or_log(QuarantineEntry wanted);
   // Whether the bounds allow so much more. A first disputed file, which has `own_bytes` already, may have any size.
   bool has_room(bool is_disputed, Usage more, uint64_t own_bytes = 0) const;
   // Up to `count` entries with ids after `after`: the disputed ones first, and the oldest first.
@@ -119,6 +134,7 @@ class Quarantine {
   std::multimap<InodeKey, std::string> open_ GUARDED_BY(mutex_);  // the ids of the open entries
   Usage disputed_ GUARDED_BY(mutex_), unexplained_ GUARDED_BY(mutex_);
   uint64_t last_copies_ GUARDED_BY(mutex_) = 0;
+  std::optional<QuarantineEntry> dropped_ GUARDED_BY(mutex_);
   uint64_t last_number_ GUARDED_BY(mutex_) = 0;
   std::atomic<uint64_t> unrepaired_ = 0;  // written under mutex_
 };

@@ -18,6 +18,7 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/util/checksummed_file.h"
+#include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
 
@@ -32,8 +33,8 @@ constexpr const char* kSkippedReason =
 constexpr const char* kTieOverwrittenReason = "A heal has replaced this copy during a tie.";
 constexpr const char* kTouchedSourceReason =
     "A heal has replaced this copy with the only one in sync, which another program had touched on its brick.";
-// Marks the entries that only carry a dispute from a name to its inode.
-constexpr std::string_view kRemovedReason = " The heal removed this file.";
+constexpr const char* kMountedOnReason =
+    "Something is mounted on an entry of this directory in the brick. Unmount it, and restart this replica.";
 
 // Users' files lie in .voldfs only while they are parked, staged, or kept for a snapshot.
 bool is_bookkeeping(const std::string& path) {
@@ -82,28 +83,32 @@ void add_paths_to_disputes(const Tree& tree, Quarantine& quarantine) {
   const std::vector<std::string> paths = paths_of(tree, keys);
   for (size_t i = 0; i < disputes.size(); ++i) {
     disputes[i].path = path_below(paths[i], disputes[i].name);
-    if (const auto saved = quarantine.raise(std::move(disputes[i])); !saved)
-      spdlog::warn("dispute_unwritten error={}", saved.error().code);
+    quarantine.raise_or_log(std::move(disputes[i]));
   }
 }
 
 }  // namespace
 
-void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const std::string& reason) {
+void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason) {
   std::vector<InodeKey> keys(items.size());
   std::ranges::transform(items, keys.begin(), &Item::inode);
   const std::vector<std::string> paths = paths_of(tree, keys);
   const bool has_users_file = !std::ranges::all_of(paths, is_bookkeeping);
-  int error = 0;
   for (size_t i = 0; i < items.size(); ++i) {
     if (has_users_file && is_bookkeeping(paths[i])) continue;  // such as the source of a new directory's rename
     QuarantineEntry entry{.reason = reason, .inode = keys[i]};
     entry.name = escape_invalid_utf8(items[i].name);
     entry.path = path_below(paths[i], entry.name);
-    if (auto saved = quarantine.raise(entry); !saved) error = saved.error().code;
+    quarantine.raise_or_log(entry);
   }
-  if (error == 0 && sync_file_system(tree.dot()) != 0) error = errno;
-  if (error != 0) spdlog::warn("dispute_unwritten error={}", error);
+  if (sync_file_system(tree.dot()) != 0) spdlog::warn("dispute_unwritten error={}", errno);
+}
+
+void mark_unreadable(const Tree& tree, Quarantine& quarantine, const Item& item) {
+  if (quarantine.mark_of(item.inode) >= Mark::kDamaged) return;
+  const store::RootScope root;
+  const std::string path = path_below(path_of(tree, item.inode), item.name);
+  quarantine.raise_or_log({.path = path, .reason = kUnreadableReason, .inode = item.inode});
 }
 
 // That writes nothing. A heal that has failed leaves the disputes open.
@@ -136,8 +141,8 @@ Result<void> Salvage::before_attributes(const InodeKey& key, const LinkedInode& 
   doubts_a_directory_ |= S_ISDIR(own.mode) && doubted_.contains(key);
   const bool has_same_rights = own.uid == wanted.stat.uid && own.gid == wanted.stat.gid && own.mode == wanted.stat.mode;
   if (has_same_rights || !doubted_.contains(key) || !inode.state.xattrs.contains(store::kXattrId)) return {};
-  const std::string reason = fmt::format("{} It had the owner {}:{} and the mode {:04o}.",
-                                         as_last_copy(kTouchedSourceReason), own.uid, own.gid, own.mode & ALLPERMS);
+  const Reason reason = as_last_copy(fmt::format("{} It had the owner {}:{} and the mode {:04o}.", kTouchedSourceReason,
+                                                 own.uid, own.gid, own.mode & ALLPERMS));
   const auto raised = quarantine_.raise({.path = known_path_of(tree_, inode.fd.get()), .reason = reason, .inode = key});
   return raised || store::is_full(raised.error()) ? Result<void>() : raised;
 }
@@ -151,8 +156,12 @@ Result<void> Salvage::skip(const InodeKey& key, const std::optional<std::string>
   return marked;
 }
 
-Result<void> Salvage::leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark) {
-  return quarantine_.raise({.path = path, .reason = kNeedsFsckReason, .inode = key, .mark = mark, .needs_fsck = true});
+Result<void> Salvage::leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark, bool is_mounted_on) {
+  return quarantine_.raise({.path = path,
+                            .reason = is_mounted_on ? kMountedOnReason : kNeedsFsckReason,
+                            .inode = key,
+                            .mark = mark,
+                            .needs_fsck = true});
 }
 
 Result<void> Salvage::open() {
@@ -192,15 +201,15 @@ LostName Salvage::recall(const InodeKey& key) const {
 Result<void> Salvage::before_staging(const LostName& lost, const InodeKey& key) {
   if (lost.cause != LostName::Cause::kDispute || key.is_none() || is_bookkeeping(lost.path)) return {};
   if (const auto known = quarantine_.find_open(key); known && known->is_disputed) return {};
-  QuarantineEntry entry{.is_disputed = true, .path = lost.path, .reason = lost.reason, .inode = key, .is_open = true};
-  if (!entry.reason.ends_with(kRemovedReason)) entry.reason += kRemovedReason;
+  QuarantineEntry entry{
+      .is_disputed = true, .path = lost.path, .reason = as_removal(lost.reason), .inode = key, .is_open = true};
   // The inode takes its room when it is kept. Until then it is safe where it is staged.
   return conclude(entry, claim_room(entry, 0).and_then([&] { return quarantine_.save(entry); })).map([](bool) {});
 }
 
 Result<void> Salvage::withdraw(const InodeKey& key) {
   const auto entry = quarantine_.find_open(key);
-  const bool is_needless = entry && entry->content == Content::kNone && entry->reason.ends_with(kRemovedReason);
+  const bool is_needless = entry && entry->content == Content::kNone && entry->reason.is_removal;
   return is_needless ? quarantine_.discard(entry->id, true) : Result<void>();
 }
 
@@ -210,7 +219,7 @@ Result<bool> Salvage::keep_inode(const LostName& lost, int inode, const InodeKey
   if (::fstat(inode, &status) != 0) return fail_errno();
   if (status.st_size == 0) return false;  // a stub too; the entry of a dispute stays, and tells the name
   QuarantineEntry entry{.is_disputed = lost.cause == LostName::Cause::kDispute, .path = lost.path, .inode = key};
-  entry.reason = entry.is_disputed ? lost.reason : kNoUpdateReason;
+  entry.reason = entry.is_disputed ? lost.reason : Reason(kNoUpdateReason);
   const auto known = quarantine_.find_open(key);
   if (known && known->is_disputed && known->content == Content::kNone) entry = *known;
   return conclude(entry, claim_room(entry, allocated_bytes(status)).and_then([&] {
@@ -328,7 +337,7 @@ Result<void> Salvage::claim_room(const QuarantineEntry& entry, uint64_t bytes) c
 Result<bool> Salvage::conclude(const QuarantineEntry& entry, const Result<void>& kept) {
   const bool lacks_room = !kept && store::is_full(kept.error());
   if (entry.is_disputed) left_without_room_ = lacks_room ? std::optional(entry.path) : std::nullopt;
-  if (lacks_room && !entry.is_disputed) return false;
+  if (lacks_room && !entry.is_disputed) return quarantine_.note_dropped(entry.path), false;
   return kept.map([] { return true; });
 }
 

@@ -23,7 +23,9 @@ inline constexpr const char* kNeedsFsckReason =
 
 // Notes that this replica's copy of the items is taken for damaged. The next heal keeps what it replaces of them.
 // Syncs. An error is logged, because the heal is needed all the same.
-void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const std::string& reason);
+void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason);
+// Marks the item's inode as damaged, unless it is already. An error is logged.
+void mark_unreadable(const Tree& tree, Quarantine& quarantine, const Item& item);
 
 // The name that a heal has taken from an inode, and what is known of the cause.
 struct LostName {
@@ -31,8 +33,8 @@ struct LostName {
 
   std::string path{};
   Cause cause = Cause::kUnknown;
-  std::string reason{};  // of a dispute
-  InodeKey dir{};        // none: it has lost its own name, or is not known
+  Reason reason{};  // of a dispute
+  InodeKey dir{};   // none: it has lost its own name, or is not known
   std::string name{};
 };
 
@@ -50,6 +52,7 @@ class Salvage {
   Salvage& operator=(const Salvage&) = delete;
 
   Result<void> open();
+  Quarantine& quarantine() const { return quarantine_; }
   void explain(const Region& region) { explanations_.add(region); }
   bool is_explained(const InodeKey& dir, const char* name) const { return explanations_.has_name(dir, name); }
   // Another program has touched the primary's copy, so whatever that replaces here is kept as disputed.
@@ -60,7 +63,7 @@ class Salvage {
   // The primary cannot give the inode. With `outdated_path` this copy may lack changes, and is withheld.
   Result<void> skip(const InodeKey& key, const std::optional<std::string>& outdated_path);
   // The kernel refuses to repair the inode here.
-  Result<void> leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark);
+  Result<void> leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark, bool is_mounted_on = false);
   // The path of the last disputed copy, if that has found no room.
   const std::optional<std::string>& left_without_room() const { return left_without_room_; }
 

@@ -1,10 +1,7 @@
 #include "brick/replica/heal/source_damage.h"
 
-#include <spdlog/spdlog.h>
 #include <sys/stat.h>
 
-#include "brick/base/disk/disk_health.h"
-#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -13,9 +10,8 @@ namespace voldfs::replica {
 
 void SourceDamage::note_changed(const Region& region) {
   may_have_crashed_ |= region.limit == kEndOfKeys;
-  const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
-  if (changed_.size() < kLostInodesMax) changed_.add(region.inode, limit);
-  else changed_.add_joined(region.inode, limit);
+  if (changed_.size() < kLostInodesMax) changed_.add(region.inode, region.end_key());
+  else changed_.add_joined(region.inode, region.end_key());
 }
 
 void SourceDamage::note_of_target(const Region& region) {
@@ -41,15 +37,11 @@ Result<void> SourceDamage::check_index() {
   return channel_.abort("Files of the primary's .voldfs were removed or replaced.");
 }
 
-bool SourceDamage::is_skippable(Error error) const { return may_skip_ && is_damage(error, tree_.dot()); }
+bool SourceDamage::is_skippable(Error error) const { return may_skip_ && tree_.is_damage(error); }
 
 Result<void> SourceDamage::mark(const Item& item, Error error) {
   if (!is_skippable(error)) return fail(error);
-  if (quarantine_.mark_of(item.inode) < Mark::kDamaged) {
-    const auto marked = quarantine_.raise(
-        {.path = path_below(path_of(tree_, item.inode), item.name), .reason = kUnreadableReason, .inode = item.inode});
-    if (!marked) spdlog::warn("dispute_unwritten error={}", marked.error().code);
-  }
+  mark_unreadable(tree_, quarantine_, item);
   return host_.give_way(item) ? channel_.abort("The primary has met damage, and hands over.") : Result<void>();
 }
 

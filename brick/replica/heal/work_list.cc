@@ -9,7 +9,7 @@ namespace voldfs::replica {
 
 void WorkList::add(const Region& region) {
   using Kind = Region::Kind;
-  const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
+  const InodeKey limit = region.end_key();
   if (limit == key_after(region.inode)) {
     if (ranges_.back().keys.contains(region.inode)) return;
     if (inodes_size_ < size_max_) return add_to_inode(region.inode, region);

@@ -105,8 +105,7 @@ Result<void> Journal::recover() {
   if (header.is_closed) return {};
   const std::vector<Region> uncertain = log_uncertain_regions();
   for (const Region& region : uncertain) {
-    const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
-    if (auto dropped = tree_.digests().drop_digests(region.inode, limit); !dropped) return dropped;
+    if (auto dropped = tree_.digests().drop_digests(region.inode, region.end_key()); !dropped) return dropped;
   }
   if (header.boot != host_boot_) {
     if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;

@@ -20,8 +20,7 @@ namespace {
 Result<void> each_key_in(Tree& tree, std::span<const Region> regions,
                          const std::function<Result<bool>(const InodeKey&)>& visit) {
   RangeSet<InodeKey> ranges;
-  for (const Region& region : regions)
-    ranges.add(region.inode, region.is_key_range() ? region.limit : key_after(region.inode));
+  for (const Region& region : regions) ranges.add(region.inode, region.end_key());
   for (const auto& [first, limit] : ranges) {
     for (InodeKey next = first; next < limit;) {
       const auto keys = key_after(next) == limit ? std::vector{next} : tree.keys_from(next, kSweepKeys);

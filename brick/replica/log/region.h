@@ -41,6 +41,7 @@ struct Region {
   static Region all_from(const InodeKey& first) { return {Kind::kWhole, first, kEndOfKeys}; }
 
   bool is_key_range() const { return kind >= Kind::kMetadata; }
+  InodeKey end_key() const { return is_key_range() ? limit : key_after(inode); }
   auto operator<=>(const Region&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 

@@ -25,9 +25,11 @@ inline constexpr uint64_t kLinkSearches = 64;     // a link for votes tells whic
 inline constexpr uint64_t kLinkChain = 128;       // a secondary may be told to take the records from another one
 inline constexpr uint64_t kLinkCopies = 256;      // an update may name a range of another file instead of its data
 inline constexpr uint64_t kLinkReferences = 512;  // a link for probes may ask about the path to a third replica
+inline constexpr uint64_t kLinkMtimes = 1024;     // a comparison tells the mtime of a directory
 // Those that this program knows.
 inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional |
-                                          kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies | kLinkReferences;
+                                          kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies | kLinkReferences |
+                                          kLinkMtimes;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

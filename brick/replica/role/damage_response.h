@@ -1,68 +1,95 @@
 #pragma once
 
 #include <functional>
+#include <set>
 
 #include "brick/base/mutex.h"
+#include "brick/replica/role/damage_policy.h"
 #include "brick/replica/role/link_opener.h"
 #include "brick/replica/role/membership.h"
-#include "brick/replica/role/touch_response.h"
-#include "brick/replica/role/verifier.h"
-#include "brick/replica/tree/damage_sink.h"
+#include "brick/replica/tree/recording_disk.h"
+#include "brick/replica/verify/verify.h"
 
 namespace voldfs::replica {
 
-// What a primary does when a request or a heal meets damage: it marks its copy, and hands over to a replica that can
-// read the same thing (docs/design/damage.md). Any thread.
+class Verifier;
+
+// Carries out the damage policy (damage_policy.h) for a primary. Requests, heals and the Verifier call it when they
+// meet damage. It works on the caller's thread, which may be any, and which must not be inside a change of the tree.
 class DamageResponse final : public DamageSink {
  public:
-  // `hand_over` ends the term as a kill would. `adopt`: as in Repairer::Hooks.
-  DamageResponse(Term& term, Membership& membership, Verifier& verifier, std::function<void(const Id&)> hand_over,
-                 std::function<Result<void>(const InodeKey&)> adopt);
+  struct Hooks {
+    std::function<void(const Id& successor)> hand_over_at_once;  // The successor runs the requests under way again.
+    // With `demands_heal` the successor knows no marks, and has to find this replica inexact.
+    std::function<void(const Id& successor, bool demands_heal)> hand_over;
+    std::function<void()> recall_grants;
+  };
+
+  // `verifier` and `disk` need not be constructed yet.
+  DamageResponse(Term& term, Membership& membership, Verifier& verifier, RecordingDisk& disk, Hooks hooks)
+      : term_(term),
+        membership_(membership),
+        verifier_(verifier),
+        disk_(disk),
+        hooks_(std::move(hooks)),
+        opener_(term) {}
 
   bool admits(const InodeKey& key) override;
   void met_unreadable(const Item& item) override;
   bool met_lost(const InodeKey& key) override;
+  void met_foreign(int dir, const InodeKey& key) override;
   Result<bool> vouch(int fd, const InodeKey& key, Doubt tolerated) override {
-    return touches_.vouch(fd, key, tolerated, {});
+    return check(Occasion::kTouched, fd, key, tolerated);
   }
-  Result<void> check_copies(const Item& item) override { return judge_copies(item, /*skips_busy=*/true); }
-  void doubt_others(const InodeKey& key) override { verifier_.suspect(key); }
-  Result<void> doubt_own(const Item& item) override;
-
+  Result<void> check_copies(const Item& item) override { return check_range(Occasion::kMove, item); }
+  void doubt_others(const InodeKey& key) override;
+  Result<void> doubt_own(const Item& item) override { return check_range(Occasion::kCopy, item); }
   // The kernel has found damaged metadata, and the inode is not known. `name`: the request's, if any.
   void met_corruption(std::string_view name);
+
   // See HealHost for these two.
-  bool give_way(const Item& damaged);
-  Result<bool> vouch_for_heal(int fd, const InodeKey& key, const Id& target) {
-    return touches_.vouch(fd, key, Doubt::kUnconfirmed, target);
+  bool give_way(const Item& damaged) { return seek_reader(Occasion::kHealUnreadable, damaged) == Action::kHandOver; }
+  Result<bool> vouch_for_heal(int fd, const InodeKey& key) {
+    return check(Occasion::kHealTouched, fd, key, Doubt::kUnconfirmed);
   }
+
+  // Judges the differences that the Verifier has found, and has each replica mark its copies. The inodes in `marked`
+  // were compared whole, and lose their marks where they are sound. `source` is as for judge().
+  Result<std::vector<Judged>> mark_copies(Panel& panel, std::vector<Difference> differences,
+                                          const std::set<InodeKey>& marked, const Id& source);
+  // Takes the next step of their repair, if there is one. That changes the replicas in sync, or ends the term.
+  Result<bool> repair(const Panel& panel, std::span<const Judged> all);
+
   // Ends all waits for other replicas.
   void cancel() { opener_.cancel(); }
 
  private:
-  Result<void> judge_copies(const Item& item, bool skips_busy);
-  // One inode, with the secondaries that are in sync and answer. EBUSY: try again.
-  Result<TouchResponse::Compared> compare(const VerifyScope& scope);
-  Result<std::unique_ptr<Panel>> take_panel();
-  // Has the verifier judge and mark the copies, and gives it a moment for that.
-  void suspect(const InodeKey& key);
-  void mark(const Item& item);
-  // A secondary in sync that can read the item, or none.
-  Id find_reader(const Item& item);
-  // The same, after a wait for the secondaries that a new term has yet to connect, and with `also_healed` to heal.
-  Id await_reader(const Item& item, bool also_healed);
-  void hand_over_for(const InodeKey& key, const Id& reader);
-  // Until `holds` is false, the time has come, or the term is over.
-  void wait_while(const std::function<bool()>& holds, int64_t until_ms) const;
+  using Action = DamageRule::Action;
+  // Gets this replica and the current secondaries. EAGAIN means that another thread is examining the same inode.
+  using Examine = std::function<Result<std::vector<Judged>>(const std::vector<Id>& voters)>;
+
+  // Asks the policy and acts, until it has decided. Returns the last action.
+  Action resolve(Occasion occasion, const InodeKey& key, const Examine& examine);
+  // Brings the facts about the set up to date. Returns this replica and the current secondaries.
+  std::vector<Id> observe(DamageFacts& facts) const;
+
+  Action seek_reader(Occasion occasion, const Item& item);
+  Result<bool> check(Occasion occasion, int fd, const InodeKey& key, Doubt tolerated);
+  Result<std::vector<Judged>> compare_touched(const std::vector<Id>& voters, int fd, const InodeKey& key,
+                                              Doubt tolerated);
+  Result<void> check_range(Occasion occasion, const Item& item);
+  Result<std::vector<Judged>> compare(const std::vector<Id>& voters, const VerifyScope& scope);
+  std::vector<Judged> judge_all(std::vector<Difference> differences, const std::vector<Id>& voters, const Id& source);
 
   Term& term_;
   Membership& membership_;
   Verifier& verifier_;
-  const std::function<void(const Id&)> hand_over_;
+  RecordingDisk& disk_;
+  const Hooks hooks_;
   LinkOpener opener_;
-  TouchResponse touches_;
   const int64_t began_ms_ = boottime_ms();
   Mutex<LockLevel::kLeaf> mutex_;
+  std::set<InodeKey> comparing_ GUARDED_BY(mutex_);
   std::unique_ptr<Panel> spare_panel_ GUARDED_BY(mutex_);  // saves the connections for each inode
 };
 

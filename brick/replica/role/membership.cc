@@ -459,7 +459,6 @@ MemberState Membership::assess(const Member& member) const {
   if (state.is_in_sync && member.in_sync_since_ms != 0) state.in_sync_for_ms = boottime_ms() - member.in_sync_since_ms;
   state.health = health_of(member, state);
   state.slowness = member.slowness;
-  state.is_excused = member.is_excused;
   state.was_slow = member.slow_ms != 0 || member.read_slowly_ms != 0;
   state.reads_slowly =
       member.read_slowly_ms != 0 && boottime_ms() - member.read_slowly_ms < patience_.slow_hand_overs_ms();

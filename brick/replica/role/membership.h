@@ -25,7 +25,6 @@ struct MemberState {
   Slowness slowness = Slowness::kNone;  // why it is kept out, or would be if the set could do without it
   bool was_slow = false;                // ever in this term, in reading too
   bool reads_slowly = false;            // now, or within Patience::slow_hand_overs_ms()
-  bool is_excused = false;              // see Membership::excuse()
   int64_t wait_ms = 0;                  // of its oldest work
 
   bool can_succeed() const { return is_in_sync && health == Health::kCurrent; }
@@ -53,7 +52,7 @@ class Membership {
   // The voter's state or the map has changed.
   void wake() { thread_.notify(); }
   void retry_heals();
-  // The voter is about to leave for a repair or an adoption, which does not count towards a probation.
+  // The voter is about to leave for a repair, which does not count towards a probation.
   void excuse(const Id& voter);
   // Until more replicas are in sync again.
   void lower_minimum(uint32_t min_in_sync);

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/net/limits.h"
 #include "brick/store/disk/credentials.h"
 
@@ -27,38 +26,19 @@ Primary::Primary(Context& context, const View& elected)
     : context_(context),
       first_position_{elected.term, context.copy.journal().state().position.index + 1},
       term_(
-          context, elected, [this] { disk_failed(); },
-          [this](const Item& damaged) { return damage_.give_way(damaged); },
-          [this](int fd, const InodeKey& key, const Id& target) { return damage_.vouch_for_heal(fd, key, target); }),
+          context, elected, [this] { disk_failed(); }, damage_),
       membership_(term_),
-      verifier_(term_, membership_, repair_hooks()),
-      damage_(
-          term_, membership_, verifier_, [this](const Id& reader) { retire_abruptly("it has met damage", reader); },
-          std::bind_front(&Primary::adopt_entries, this)),
-      disk_(context.copy.tree(), term_.sequencer, damage_, &term_.deferred, name_suspects_of(term_)) {}
+      damage_(term_, membership_, verifier_, disk_, damage_hooks()),
+      disk_(context.copy.tree(), term_.sequencer, damage_, &term_.deferred, name_suspects_of(term_)),
+      verifier_(term_, membership_, damage_) {}
 
-Repairer::Hooks Primary::repair_hooks() {
-  // Mounts and backups go by the ctime.
-  return {.redate = [this](const InodeKey& inode) { disk_.redate_at_secondaries(inode); },
-          .invalidate =
-              [this](std::span<const InodeKey> files) {
-                for (const InodeKey& file : files)
-                  if (const auto done = disk_.redate(file); !done)
-                    spdlog::warn("ctime_not_advanced error={}", done.error().code);
-                with_server(&server::BrickServer::recall_all_grants);
-              },
-          .hand_over =
-              [this](const Id& successor, bool demands_heal) {
-                demands_heal_ = demands_heal;
-                request_retirement({"its copy differs", successor});
-              },
-          .adopt = std::bind_front(&Primary::adopt_entries, this)};
-}
-
-Result<void> Primary::adopt_entries(const InodeKey& dir) {
-  spdlog::warn("entries_adopted path={:?}", path_of(context_.copy.tree(), dir));
-  for (const MemberState& member : membership_.members()) membership_.excuse(member.peer.voter);
-  return disk_.adopt_entries(dir);
+DamageResponse::Hooks Primary::damage_hooks() {
+  const auto hand_over = [this](const Id& successor, bool demands_heal) {
+    demands_heal_ = demands_heal;
+    request_retirement({"its copy differs", successor});
+  };
+  return {[this](const Id& successor) { retire_abruptly("it has met damage", successor); }, hand_over,
+          [this] { with_server(&server::BrickServer::recall_all_grants); }};
 }
 
 Explained<server::BrickServer*> Primary::start(server::BrickServerOptions options, int64_t elected_ms) {
@@ -89,6 +69,7 @@ void Primary::drain(const Retirement& retirement) {
 void Primary::stop() {
   withhold_replies();
   checkpoint_thread_.join();
+  damage_.cancel();
   verifier_.stop();
   membership_.stop();
   {

@@ -82,17 +82,16 @@ class Primary final : public server::ReplicaSet {
   void disk_failed();
   // Cuts the stream before a request can note its error in its slot.
   void retire_abruptly(const char* reason, const Id& successor);
-  Repairer::Hooks repair_hooks();
-  Result<void> adopt_entries(const InodeKey& dir);
+  DamageResponse::Hooks damage_hooks();
   void checkpoint_periodically();
 
   Context& context_;
   const Position first_position_;
   Term term_;
   Membership membership_;
-  Verifier verifier_;
   DamageResponse damage_;
   RecordingDisk disk_;
+  Verifier verifier_;  // last of these, because its thread uses the others
   BackgroundThread checkpoint_thread_;
   bool has_stopped_ = false;
   int64_t cut_off_since_ms_ = 0, cut_off_seen_ms_ = 0;  // the first and the last of an unbroken row of such looks

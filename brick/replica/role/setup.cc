@@ -21,6 +21,7 @@
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/service_record.h"
 #include "brick/store/past/records.h"
 #include "brick/store/store_init.h"
@@ -96,7 +97,7 @@ bool may_have_data(const std::string& path) {
 
 Result<void> remove_replica_files(const store::BrickDirectory& directory) {
   std::error_code error;
-  std::filesystem::remove_all(directory.path() + "/.voldfs/" + kReplicaFolder, error);
+  std::filesystem::remove_all(store::MagicLink(directory.dot(), kReplicaFolder).c_str(), error);
   return error ? fail(error.value()) : Result<void>();
 }
 
@@ -181,6 +182,7 @@ Explained<void> init_replica(const store::StoreOptions& options, bool is_first) 
   store::StoreOptions own = options;
   own.brick = listed->brick;
   own.replica = entry.id;
+  own.heeds_write_protect = false;  // The directory is closed again before the replica serves.
   if (auto made = store::Store::init(own); !made) return made;
   const auto directory = store::BrickDirectory::open(own);
   if (!directory) return explain(directory.error());

@@ -5,7 +5,7 @@
 #include "brick/base/disk/pacer.h"
 #include "brick/replica/heal/heal_host.h"
 #include "brick/replica/heal/heal_source.h"
-#include "brick/replica/role/term.h"
+#include "brick/replica/role/damage_response.h"
 
 namespace voldfs::replica {
 
@@ -25,8 +25,8 @@ class StreamHealHost final : public HealHost {
   void slow_writers(uint32_t level) override;
   bool await_applied() override;
   bool catch_up() override;
-  bool give_way(const Item& damaged) override { return term_.give_way(damaged); }
-  Result<bool> vouch(int fd, const InodeKey& key) override { return term_.vouch(fd, key, targets_.front()); }
+  bool give_way(const Item& damaged) override { return term_.damage.give_way(damaged); }
+  Result<bool> vouch(int fd, const InodeKey& key) override { return term_.damage.vouch_for_heal(fd, key); }
 
   // Makes pace() rest as the heal's job has to.
   void pace_with(Pacer::Job& job, const HealProgress& progress) { job_ = &job, progress_ = &progress; }

@@ -10,18 +10,16 @@
 
 namespace voldfs::replica {
 
+class DamageResponse;
+
 // What the parts of a primary share during one term. Every member is for any thread.
 struct Term {
-  using GiveWay = std::function<bool(const Item& damaged)>;                           // as HealHost::give_way()
-  using Vouch = std::function<Result<bool>(int, const InodeKey&, const Id& target)>;  // as HealHost::vouch()
-
-  Term(Context& shared, View elected, std::function<void()> disk_failed, GiveWay gives_way, Vouch vouches)
+  Term(Context& shared, View elected, std::function<void()> disk_failed, DamageResponse& response)
       : context(shared),
         first_view(std::move(elected)),
         commits(context.copy.buffer(), [this] { return context.voter.has_lease(first_view.term); }),
         sequencer(context.copy, commits, std::move(disk_failed)),
-        give_way(std::move(gives_way)),
-        vouch(std::move(vouches)) {
+        damage(response) {
     commits.set_awaited(first_view, {});
   }
 
@@ -39,8 +37,7 @@ struct Term {
   CommitTracker commits;
   Sequencer sequencer;
   DeferredRanges deferred;
-  const GiveWay give_way;
-  const Vouch vouch;
+  DamageResponse& damage;
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
   // that takes long.
   Mutex<LockLevel::kHealTurn> healing;

@@ -9,7 +9,6 @@
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/verify/limits.h"
-#include "brick/replica/verify/new_entries.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
@@ -21,12 +20,12 @@ bool is_marked_already(const Difference& difference) {
   return std::ranges::any_of(difference.evidence, is_withheld);
 }
 
-VerificationState::Finding finding_of(const Judged& judged, const std::vector<Id>& voters) {
-  VerificationState::Finding finding{judged.difference.path(), judged.difference.what(), {}};
+status::Difference finding_of(const Judged& judged, const std::vector<Id>& voters) {
+  status::Difference finding{judged.difference.path(), judged.difference.what(), {}};
   const auto [sound, worst] = std::ranges::minmax_element(judged.marks);
   if (*sound != Mark::kNone) return finding;
-  finding.odd = voters[worst - judged.marks.begin()];
-  finding.is_repaired = judged.repairs(sound - judged.marks.begin(), worst - judged.marks.begin());
+  finding.replica = voters[worst - judged.marks.begin()];
+  finding.repaired = judged.repairs(sound - judged.marks.begin(), worst - judged.marks.begin());
   return finding;
 }
 
@@ -41,12 +40,12 @@ double share_of(uint64_t part, uint64_t whole) {
 
 }  // namespace
 
-Verifier::Verifier(Term& term, Membership& membership, Repairer::Hooks hooks)
+Verifier::Verifier(Term& term, Membership& membership, DamageResponse& damage)
     : term_(term),
       membership_(membership),
       schedule_(term.context.copy.examined().sweeps),
       opener_(term),
-      repairer_(term, membership, opener_, std::move(hooks)) {
+      damage_(damage) {
   take_passes();
   thread_.start("verify", [this] { run(); });
 }
@@ -323,14 +322,8 @@ Result<void> Verifier::sweep(Panel& panel, const SweepSchedule::Due& due, uint64
   Tree& tree = term_.context.copy.tree();
   if (sweep_limit_.is_none()) sweep_skipped_.clear();
   if (sweep_limit_.is_none() || due.from == store::kRootKey) sweep_limit_ = tree.next_key();
-  if (!sweep_job_) sweep_job_.emplace(term_.context.directory->pacer(), JobKind::kSweep);
   const double done = 1 - share_of(keys_owed, tree.count_keys(store::kRootKey, kEndOfKeys).value_or(0));
-  VerifyProgress progress;
-  Found found;
-  const auto done_at = [done](const InodeKey&) { return done; };
-  return walk(panel, {*sweep_job_, due.depth, {due.from}, sweep_limit_, nullptr, kSweepSliceMs, {}, done_at}, progress,
-              found)
-      .and_then([&] { return repair(panel, found); });
+  return sweep_slice(panel, due.depth, {due.from}, sweep_limit_, nullptr, done);
 }
 
 Result<void> Verifier::sweep_daily(Panel& panel) {
@@ -341,16 +334,19 @@ Result<void> Verifier::sweep_daily(Panel& panel) {
     sweep_skipped_.clear();
   }
   const Pass pass = schedule_.merge(passes).daily;
-  if (!sweep_job_) sweep_job_.emplace(term_.context.directory->pacer(), JobKind::kSweep);
   const auto keys_before = [&](const InodeKey& key) { return tree.count_keys(store::kRootKey, key).value_or(0); };
   const double done = share_of(keys_before(pass.next.key), keys_before(pass.limit));
+  return sweep_slice(panel, Depth::kUndigested, pass.next, pass.limit, &Passes::daily, done);
+}
+
+Result<void> Verifier::sweep_slice(Panel& panel, Depth depth, WalkCursor from, InodeKey limit, Pass Passes::*pass,
+                                   double done) {
+  if (!sweep_job_) sweep_job_.emplace(term_.context.directory->pacer(), JobKind::kSweep);
   VerifyProgress progress;
   Found found;
   const auto done_at = [done](const InodeKey&) { return done; };
-  return walk(panel,
-              {*sweep_job_, Depth::kUndigested, pass.next, pass.limit, &Passes::daily, kSweepSliceMs, {}, done_at},
-              progress, found)
-      .and_then([&] { return repair(panel, found); });
+  const auto walked = walk(panel, {*sweep_job_, depth, from, limit, pass, kSweepSliceMs, {}, done_at}, progress, found);
+  return walked ? repair(panel, found) : walked;
 }
 
 Result<void> Verifier::compare_keys(Panel& panel, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked) {
@@ -390,27 +386,20 @@ Result<InodeKey> Verifier::compare(Panel& panel, VerifyScope scope, const std::s
                                 std::generic_category().message(skipped->second.code));
   if ((!comparison->differences.empty() || !marked.empty()) && has_convened_one_left()) return fail(ECANCELED);
   if (scope.depth != Depth::kAll) std::erase_if(comparison->differences, is_marked_already);
-  std::erase_if(comparison->differences, [&](const Difference& difference) {
-    if (!has_only_new_entries(tree, difference)) return false;
-    if (found.grown.size() < kListedInodesMax) found.grown.push_back(difference.inode);
-    return true;
-  });
   // No mark is closed while the copy that makes a tie may be away.
   const std::set compared(marked.lower_bound(scope.from),
                           marked.lower_bound(scope.has_all_copies ? comparison->end : scope.from));
-  auto judged = repairer_.mark(panel, std::move(comparison->differences), compared, found.source);
+  auto judged = damage_.mark_copies(panel, std::move(comparison->differences), compared, found.source);
   if (!judged) return fail(judged.error());
   for (Judged& each : *judged) {
-    if (found.judged.size() < (finding_of(each, panel.voters()).is_repaired ? kListedInodesMax : kDifferencesMax))
+    if (found.judged.size() < (finding_of(each, panel.voters()).repaired ? kListedInodesMax : kDifferencesMax))
       found.judged.push_back(std::move(each));
   }
   return comparison->end;
 }
 
 Result<void> Verifier::repair(Panel& panel, const Found& found) {
-  return repairer_.step(panel, found.judged, found.grown).map([this](bool has_stepped) {
-    awaits_repair_ = has_stepped;
-  });
+  return damage_.repair(panel, found.judged).map([this](bool has_stepped) { awaits_repair_ = has_stepped; });
 }
 
 // What a replica has answered while it was out of sync proves nothing.

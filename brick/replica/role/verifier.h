@@ -7,33 +7,26 @@
 
 #include "brick/base/background_thread.h"
 #include "brick/base/mutex.h"
-#include "brick/replica/role/repairer.h"
-#include "brick/replica/verify/verify.h"
-#include "brick/replica/role/membership.h"
+#include "brick/base/status/status.h"
+#include "brick/replica/role/damage_response.h"
 #include "brick/replica/role/walk_slice.h"
 
 namespace voldfs::replica {
 
 struct VerificationState {
-  struct Finding {
-    std::string path, what;
-    Id odd;  // the voter whose copy is wrong; none: nobody can tell
-    bool is_repaired = false;
-  };
-
   bool is_running = false;
   int64_t finished_at = 0;                           // seconds since 1970; 0: none has in this term
   std::shared_ptr<const VerifyProgress> progress{};  // null: none has begun
   std::string error{}, sweep_error{};
-  std::vector<Finding> findings{};
+  std::vector<status::Difference> findings{};  // with voter ids
 };
 
-// Decides when a primary compares the copies in sync, and has what differs repaired: all of the tree monthly and on
-// demand, the marked inodes whenever the replicas in sync change, and a sweep whenever one of them needs it. Any
-// thread.
+// Decides when a primary compares the copies in sync, and passes what differs to the DamageResponse: all of the tree
+// monthly and on demand, the marked inodes whenever the replicas in sync change, and a sweep whenever one of them needs
+// it. Any thread.
 class Verifier {
  public:
-  Verifier(Term& term, Membership& membership, Repairer::Hooks hooks);
+  Verifier(Term& term, Membership& membership, DamageResponse& damage);
   ~Verifier() { stop(); }
   Verifier(const Verifier&) = delete;
   Verifier& operator=(const Verifier&) = delete;
@@ -60,10 +53,9 @@ class Verifier {
 
   // What the comparisons of one slice have found.
   struct Found {
-    Id source{};                    // as for judge()
-    std::vector<Judged> judged{};   // any further ones have their marks, and are compared again after the next repair
-    std::vector<InodeKey> grown{};  // directories with new entries
-    std::string skipped{};          // a sentence on an inode that was left out
+    Id source{};                   // as for judge()
+    std::vector<Judged> judged{};  // any further ones have their marks, and are compared again after the next repair
+    std::string skipped{};         // a sentence on an inode that was left out
   };
 
   void run();
@@ -83,6 +75,7 @@ class Verifier {
   Result<bool> tend(Panel& panel, bool with_marked);
   Result<void> sweep(Panel& panel, const SweepSchedule::Due& due, uint64_t keys_owed);
   Result<void> sweep_daily(Panel& panel);
+  Result<void> sweep_slice(Panel& panel, Depth depth, WalkCursor from, InodeKey limit, Pass Passes::*pass, double done);
   Result<void> compare_keys(Panel& panel, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked);
   Result<void> walk(Panel& panel, WalkSlice::Plan plan, VerifyProgress& progress, Found& found);
   // Has the copies that differ marked, and returns how far it has come.
@@ -94,7 +87,7 @@ class Verifier {
   Membership& membership_;
   SweepSchedule& schedule_;
   LinkOpener opener_;
-  Repairer repairer_;
+  DamageResponse& damage_;
   // Of the thread.
   Lineup convened_;
   int64_t convened_ms_ = boottime_ms();  // since when

@@ -8,7 +8,6 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/xattr.h"
@@ -36,12 +35,6 @@ Result<size_t> read_if_alike(int fd, const wire::CopyReadBody& request, std::spa
   return size;
 }
 
-void mark_unreadable_copy(LocalCopy& copy, const InodeKey& key) {
-  const auto marked =
-      copy.quarantine().raise({.path = path_of(copy.tree(), key), .reason = kUnreadableReason, .inode = key});
-  if (!marked) spdlog::warn("dispute_unwritten error={}", marked.error().code);
-}
-
 }  // namespace
 
 Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::CopyReadBody& request,
@@ -64,7 +57,8 @@ Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::
     copy.examined().sweeps.request();
     return fail(ESTALE);
   }
-  if (!size && is_damage(size.error(), copy.tree().dot())) mark_unreadable_copy(copy, key);
+  if (!size && is_damage(size.error(), copy.tree().dot()))
+    mark_unreadable(copy.tree(), copy.quarantine(), {Item::Kind::kAttributes, key});
   return size;
 }
 

@@ -44,8 +44,7 @@ void mark_tied(LocalCopy& copy, const InodeKey& file) {
                         .reason = "A client has copied this file, and the primary has read other bytes.",
                         .inode = file};
   entry.mark = Mark::kTied;
-  if (const auto marked = copy.quarantine().raise(entry); !marked)
-    spdlog::warn("dispute_unwritten error={}", marked.error().code);
+  copy.quarantine().raise_or_log(entry);
 }
 
 }  // namespace

@@ -37,7 +37,7 @@ class LocalCopy {
 
   // Takes this copy of the items for damaged. A heal then compares their whole inodes, and keeps what it replaces.
   // A sweep looks for more. Syncs.
-  void concede(std::span<const Item> items, const std::string& reason);
+  void concede(std::span<const Item> items, const Reason& reason);
 
   // Tells the administrator of damage that is of no single inode, unless that was the last thing told.
   void tell(const std::string& path, const std::string& reason);

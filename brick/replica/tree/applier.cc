@@ -8,7 +8,7 @@
 #include "brick/base/disk/sync_file_system.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_notes.h"
 #include "brick/replica/util/checksummed_file.h"
@@ -156,8 +156,12 @@ Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descr
   if (auto conflict = find_wrong_name(tree, descriptors, update); !conflict || *conflict) return conflict;
   for (const PostImage& image : existing_inodes(update)) {
     if (image.stat.links == 0 || image.key == store::kDotKey) continue;
-    const auto present = descriptors.get(image.key).and_then(read_stat);
+    const auto fd = descriptors.get(image.key);
+    const auto present = fd.and_then(read_stat);
     if (!present) return fail(present.error());
+    // Somebody may be copying the file back in through a mount, and this would empty the source.
+    const bool begins_writing = update.op == TreeUpdate::Op::kTruncate || is_set_stat(update, TreeUpdate::kOnlyChecks);
+    if (begins_writing && tree.is_moved_out(*fd)) return fail(ESTALE);
     if (size_after(update, present->size) != image.stat.size || !explains_rights(update, *present, image.stat))
       return Conflict{};
   }

@@ -32,7 +32,7 @@ class UpdateApplier {
 
   // `update` need not be aligned. A conflict has changed nothing. After an error the update's items have to be healed.
   // EBADMSG: it is malformed. ESTALE, ENOENT: this copy lacks what it changes. EUCLEAN: the outcome differs from the
-  // primary's. EREMOTE: the primary has adopted files, which only a heal can bring; nothing has changed.
+  // primary's. EREMOTE: a primary of 0.4.0 has adopted files, which only a heal can bring; nothing has changed.
   Result<std::optional<Conflict>> apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes = {});
 
  private:

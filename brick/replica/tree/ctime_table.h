@@ -48,6 +48,7 @@ class CtimeTable {
   // Earlier ctimes may be the work of a release that wrote no notes as primary. Without this call nothing is touched.
   // Before any other thread uses the table.
   void watch_from(const Timestamp& time) { watched_from_ = time; }
+  const Timestamp& watched_from() const { return watched_from_; }
 
   // The inode at `fd`, as it is now, has `primary.ctime` in the set.
   Result<void> note(int fd, const InodeCtime& primary) { return renew(fd, primary.key, primary.ctime, {}); }

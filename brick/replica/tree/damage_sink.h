@@ -17,6 +17,8 @@ class DamageSink {
   virtual void met_unreadable(const Item&) {}
   // The inode's record leads to nothing (Tree::is_lost). Returns whether that is damage.
   virtual bool met_lost(const InodeKey&) { return false; }
+  // Another program has put something into the directory, and no comparison has moved that into the quarantine.
+  virtual void met_foreign(int /*dir*/, const InodeKey&) {}
   // The inode is more in doubt than `tolerated`, or is a directory with an entry that has no key. True: the copies
   // were compared, and this one stands. False: there is no other to compare with. EIO: it must not be used.
   virtual Result<bool> vouch(int /*fd*/, const InodeKey&, Doubt /*tolerated*/) { return false; }

@@ -7,7 +7,7 @@
 #include <array>
 #include <climits>
 
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/replica/util/encoding.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"

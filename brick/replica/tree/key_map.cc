@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <xxhash.h>
 
 #include <bit>
@@ -13,7 +14,7 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
 #include "brick/replica/tree/inode_state.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
@@ -103,10 +104,11 @@ Result<KernelHandle> KeyMap::handle_at(int at, const char* name) const {
   auto handle = name_to_handle(at, name, mount_id);
   if (!handle || mount_id == mount_id_) return handle;
   struct stat root {};
-  struct stat inode {};
-  if (::fstat(root_, &root) != 0 || ::fstatat(at, name, &inode, AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) != 0)
+  struct statx inode {};
+  if (::fstat(root_, &root) != 0 || ::statx(at, name, AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW, STATX_INO, &inode) != 0)
     return fail_errno();
-  return root.st_dev == inode.st_dev ? handle : fail(EXDEV);
+  const bool is_bound = (inode.stx_attributes & STATX_ATTR_MOUNT_ROOT) && inode.stx_ino != root.st_ino;
+  return root.st_dev == makedev(inode.stx_dev_major, inode.stx_dev_minor) && !is_bound ? handle : fail(EXDEV);
 }
 
 KeyMap::Slot& KeyMap::slot_of(const KernelHandle& handle) {

@@ -52,7 +52,7 @@ class KeyMap {
   KeyMap(int root, int mount_id, unique_fd tables, uint64_t salt)
       : root_(root), mount_id_(mount_id), salt_(salt), index_(std::move(tables)) {}
 
-  // EXDEV: it is on another file system, which is mounted below the brick.
+  // EXDEV: it is mounted below the brick.
   Result<KernelHandle> handle_at(int at, const char* name) const;
   Slot& slot_of(const KernelHandle& handle);
   void evict(const KernelHandle& handle);

@@ -10,7 +10,7 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/replica/tree/limits.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"

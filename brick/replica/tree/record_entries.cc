@@ -7,7 +7,7 @@
 #include <cstring>
 
 #include "brick/replica/tree/item_codec.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 
 namespace voldfs::replica {
 namespace {
@@ -177,16 +177,6 @@ Result<void> record_rename(Recorder& recorder, int from_dir, const char* from_pa
     return change.record({.op = TreeUpdate::Op::kRename, .argument = flags, .name = from->name, .new_name = to->name},
                          {from->dir, to->dir, target->inode(), is_redated(*source) ? source->inode() : KeyedInode()});
   }
-}
-
-// No replica has the update's inode, so those of older releases fail to apply it, and are healed too.
-Result<void> record_adoption(Recorder& recorder, const InodeKey& dir, const std::string& name) {
-  const auto unused = recorder.tree.take_key();
-  if (!unused) return fail(unused.error());
-  RecordedChange change(recorder, {{Item::Kind::kEntry, dir, name}}, {});
-  return change.begin({}).map([&] {
-    change.append({.op = TreeUpdate::Op::kSetStat, .offset = TreeUpdate::kAdopts, .inodes = {{*unused}}}, {});
-  });
 }
 
 }  // namespace voldfs::replica

@@ -20,7 +20,4 @@ Result<void> record_unlink(Recorder& recorder, int dir, const char* path, int fl
 Result<void> record_rename(Recorder& recorder, int from_dir, const char* from_path, int to_dir, const char* to_path,
                            unsigned flags);
 
-// Has a heal bring the secondaries an entry that another program has made, or with an empty name all such entries.
-Result<void> record_adoption(Recorder& recorder, const InodeKey& dir, const std::string& name);
-
 }  // namespace voldfs::replica

@@ -22,9 +22,15 @@ tl::unexpected<Error> Recorder::report_read(Error error, const Item& item) {
   return fail(EIO);
 }
 
+tl::unexpected<Error> Recorder::report_mount(int at, const char* path) {
+  if (const auto dir = tree.key_at(at, *path == '\0' ? ".." : ""))
+    damage.met_unreadable({Item::Kind::kEntry, *dir, path});
+  return fail(EIO);
+}
+
 Result<InodeKey> Recorder::ensure_key(int at, const char* path) {
   const auto key = tree.ensure_key_at(at, path);
-  if (!key) return report(key.error(), {});
+  if (!key) return key.error().code == EXDEV ? report_mount(at, path) : report(key.error(), {});
   return damage.admits(*key) ? key : fail(EIO);
 }
 

@@ -40,6 +40,8 @@ struct Recorder {
   tl::unexpected<Error> report(Error error, std::span<const Item> items);
   // The same for a read, which has changed nothing.
   tl::unexpected<Error> report_read(Error error, const Item& item);
+  // Something is mounted on `path` in `at`, or on `at`, so this copy of the entry cannot be read. Returns EIO.
+  tl::unexpected<Error> report_mount(int at, const char* path);
   // Of `path` in `at`, or of `at`. EIO: this copy of the inode is withheld.
   Result<InodeKey> ensure_key(int at, const char* path = "");
   // Has the copies compared if the inode is more in doubt than `tolerated`. Outside of any change.

@@ -11,7 +11,7 @@
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/record_entries.h"
 #include "brick/replica/tree/record_inodes.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
@@ -30,7 +30,8 @@ Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
   return {};
 }
 
-// An entry without a key is being made, or is from before the brick had replicas, or is another program's.
+// An entry without a key is being made, or is from before the brick had replicas, or is another program's. That
+// is never served: the result is ENOENT once it is in the quarantine.
 Result<void> vouch_for_keyless(Recorder& recorder, int dir, const char* name) {
   Tree& tree = recorder.tree;
   const auto is_keyless = [&] {
@@ -39,22 +40,10 @@ Result<void> vouch_for_keyless(Recorder& recorder, int dir, const char* name) {
   };
   const auto key = tree.key_of(dir);
   if (!key || !is_entry_name(name) || Tree::is_local(*key, name) || !is_keyless()) return {};
-  const auto is_compared = recorder.damage.vouch(dir, *key, Doubt::kData);
-  if (!is_compared) return fail(is_compared.error());
-  // A full heal brings what is older than the set.
-  if (!is_keyless() || (!*is_compared && tree.ctimes().doubt_of(dir, *key) != Doubt::kAll)) return {};
-  const auto given = record_adoption(recorder, *key, name).and_then([&] { return recorder.ensure_key(dir, name); });
-  return given || store::is_full(given.error()) ? Result<void>() : fail(given.error());
-}
-
-int with_errno(Error error) {
-  errno = error.code;
-  return -1;
-}
-
-template <class T>
-int as_status(const Result<T>& result) {
-  return result ? 0 : with_errno(result.error());
+  if (const auto vouched = recorder.damage.vouch(dir, *key, Doubt::kData); !vouched) return fail(vouched.error());
+  const auto is_foreign = [&] { return tree.has_appeared(dir, *key, name) && is_keyless(); };
+  if (is_foreign()) recorder.damage.met_foreign(dir, *key);
+  return is_foreign() ? fail(EIO) : call_result(::faccessat(dir, name, F_OK, AT_SYMLINK_NOFOLLOW | AT_EACCESS));
 }
 
 Result<unique_fd> without_descriptor(int returned) {
@@ -92,12 +81,12 @@ RecordingDisk::~RecordingDisk() = default;
 int RecordingDisk::openat(int dir, const char* path, int flags, mode_t mode) {
   if (flags & O_CREAT) {
     auto made = record_create(*recorder_, dir, path, [&](int parent, const char* name) {
-      return open_result(Disk::openat(parent, name, flags | O_EXCL, mode));
+      return open_result(kernel_.openat(parent, name, flags | O_EXCL, mode));
     });
     if (made) return made->release();
     if (made.error().code != EEXIST || (flags & O_EXCL)) return with_errno(made.error());
   }
-  unique_fd fd(Disk::openat(dir, path, flags & ~(O_CREAT | O_TRUNC), mode));
+  unique_fd fd(kernel_.openat(dir, path, flags & ~(O_CREAT | O_TRUNC), mode));
   if (!fd || ((flags & O_TRUNC) && ftruncate(fd.get(), 0) != 0)) return -1;
   return fd.release();
 }
@@ -105,20 +94,22 @@ int RecordingDisk::openat(int dir, const char* path, int flags, mode_t mode) {
 int RecordingDisk::mkdirat(int dir, const char* path, mode_t mode) {
   // The store often makes sure that a folder exists, and that should not cost a sync of the dirty-region logs.
   if (::faccessat(dir, path, F_OK, AT_SYMLINK_NOFOLLOW | AT_EACCESS) == 0) return with_errno(Error(EEXIST));
-  const auto make = [&](int parent, const char* name) { return without_descriptor(Disk::mkdirat(parent, name, mode)); };
+  const auto make = [&](int parent, const char* name) {
+    return without_descriptor(kernel_.mkdirat(parent, name, mode));
+  };
   return as_status(record_create(*recorder_, dir, path, make));
 }
 
 int RecordingDisk::mknodat(int dir, const char* path, mode_t mode, dev_t device) {
   const auto make = [&](int parent, const char* name) {
-    return without_descriptor(Disk::mknodat(parent, name, mode, device));
+    return without_descriptor(kernel_.mknodat(parent, name, mode, device));
   };
   return as_status(record_create(*recorder_, dir, path, make));
 }
 
 int RecordingDisk::symlinkat(const char* target, int dir, const char* path) {
   const auto make = [&](int parent, const char* name) {
-    return without_descriptor(Disk::symlinkat(target, parent, name));
+    return without_descriptor(kernel_.symlinkat(target, parent, name));
   };
   return as_status(record_create(*recorder_, dir, path, make, target));
 }
@@ -140,19 +131,19 @@ int RecordingDisk::fchownat(int at, const char* path, uid_t uid, gid_t gid) {
   const uint64_t kept = (uid == static_cast<uid_t>(-1) ? TreeUpdate::kKeepsUid : 0) |
                         (gid == static_cast<gid_t>(-1) ? TreeUpdate::kKeepsGid : 0);
   return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetOwner, .offset = kept},
-                              [&](int inode) { return Disk::fchownat(inode, "", uid, gid); });
+                              [&](int inode) { return kernel_.fchownat(inode, "", uid, gid); });
 }
 
 int RecordingDisk::fchmod(int fd, mode_t mode) {
   return change_attributes_at(*recorder_, fd, "", {.op = TreeUpdate::Op::kSetStat},
-                              [&](int inode) { return Disk::fchmod(inode, mode); });
+                              [&](int inode) { return kernel_.fchmod(inode, mode); });
 }
 
 int RecordingDisk::utimensat(int at, const char* path, const timespec* times) {
   const bool sets_atime = times == nullptr || times[0].tv_nsec != UTIME_OMIT;
   return change_attributes_at(
       *recorder_, at, path, {.op = TreeUpdate::Op::kSetStat, .argument = sets_atime, .offset = TreeUpdate::kSetsTimes},
-      [&](int inode) { return Disk::utimensat(inode, "", times); });
+      [&](int inode) { return kernel_.utimensat(inode, "", times); });
 }
 
 int RecordingDisk::setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags) {
@@ -161,12 +152,12 @@ int RecordingDisk::setxattrat(int at, const char* path, const char* name, std::s
     if (!reconciled) return with_errno(reconciled.error());
   }
   return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetXattr, .name = name, .data = value},
-                              [&](int inode) { return Disk::setxattrat(inode, "", name, value, flags); });
+                              [&](int inode) { return kernel_.setxattrat(inode, "", name, value, flags); });
 }
 
 int RecordingDisk::removexattrat(int at, const char* path, const char* name) {
   return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kRemoveXattr, .name = name},
-                              [&](int inode) { return Disk::removexattrat(inode, "", name); });
+                              [&](int inode) { return kernel_.removexattrat(inode, "", name); });
 }
 
 int RecordingDisk::set_flags(int fd, int flags) {
@@ -175,7 +166,7 @@ int RecordingDisk::set_flags(int fd, int flags) {
   }
   return change_attributes_at(*recorder_, fd, "",
                               {.op = TreeUpdate::Op::kSetFlags, .argument = static_cast<uint32_t>(flags)},
-                              [&](int inode) { return Disk::set_flags(inode, flags); });
+                              [&](int inode) { return kernel_.set_flags(inode, flags); });
 }
 
 ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
@@ -186,7 +177,7 @@ ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
   const auto begin = static_cast<uint64_t>(offset);
   if (const auto reconciled = reconcile(fd, begin, begin + out.size()); !reconciled)
     return with_errno(reconciled.error());
-  const ssize_t size = Disk::pread(fd, out, offset);
+  const ssize_t size = kernel_.pread(fd, out, offset);
   if (size >= 0) return size;
   const Error error = Error::from_errno();
   if (!key) return with_errno(recorder_->report(error, {}).value());
@@ -203,7 +194,7 @@ ssize_t RecordingDisk::pwrite(int fd, std::span<const std::byte> data, off_t off
 }
 
 ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
-  if (Disk::copy_file_range(from, from_offset, to, to_offset, 0) < 0) return -1;  // checks the arguments
+  if (kernel_.copy_file_range(from, from_offset, to, to_offset, 0) < 0) return -1;  // checks the arguments
   struct stat source {};
   struct stat target {};
   if (::fstat(from, &source) != 0 || ::fstat(to, &target) != 0) return -1;
@@ -260,11 +251,11 @@ ssize_t RecordingDisk::copy_piece(const KeyedInode& from, off_t from_offset, int
 }
 
 int RecordingDisk::ftruncate(int fd, off_t size) {
-  return as_status(record_truncate(*recorder_, fd, size, [&] { return Disk::ftruncate(fd, size); }));
+  return as_status(record_truncate(*recorder_, fd, size, [&] { return kernel_.ftruncate(fd, size); }));
 }
 
 int RecordingDisk::truncate(int fd, off_t size) {
-  return as_status(record_truncate(*recorder_, fd, size, [&] { return Disk::truncate(fd, size); }));
+  return as_status(record_truncate(*recorder_, fd, size, [&] { return kernel_.truncate(fd, size); }));
 }
 
 int RecordingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
@@ -296,20 +287,20 @@ Result<void> RecordingDisk::redate(const InodeKey& file) {
 }
 
 int RecordingDisk::fsync(int fd) {
-  return sync_everywhere(*recorder_, fd, SyncScope::kInode, [&] { return Disk::fsync(fd); });
+  return sync_everywhere(*recorder_, fd, SyncScope::kInode, [&] { return kernel_.fsync(fd); });
 }
 
 int RecordingDisk::fdatasync(int fd) {
-  return sync_everywhere(*recorder_, fd, SyncScope::kData, [&] { return Disk::fdatasync(fd); });
+  return sync_everywhere(*recorder_, fd, SyncScope::kData, [&] { return kernel_.fdatasync(fd); });
 }
 
 int RecordingDisk::syncfs(int fd) {
-  return sync_everywhere(*recorder_, fd, SyncScope::kFileSystem, [&] { return Disk::syncfs(fd); });
+  return sync_everywhere(*recorder_, fd, SyncScope::kFileSystem, [&] { return kernel_.syncfs(fd); });
 }
 
 // A caller that waits relies on the data being written, so the secondaries have to write theirs too.
 int RecordingDisk::sync_file_range(int fd, off_t offset, off_t size, unsigned flags) {
-  const auto call = [&] { return Disk::sync_file_range(fd, offset, size, flags); };
+  const auto call = [&] { return kernel_.sync_file_range(fd, offset, size, flags); };
   return flags & SYNC_FILE_RANGE_WAIT_AFTER ? sync_everywhere(*recorder_, fd, SyncScope::kData, call) : call();
 }
 
@@ -322,6 +313,7 @@ timespec RecordingDisk::reported_ctime(int at, const char* path, const timespec&
 Result<void> RecordingDisk::vouch(int at, const char* path, const timespec* ctime) {
   Tree& tree = recorder_->tree;
   const auto key = tree.key_at(at, path);
+  if (key == fail(EXDEV)) return recorder_->report_mount(at, path);
   if (!key)
     return key.error().code == ENODATA && *path != '\0' ? vouch_for_keyless(*recorder_, at, path) : Result<void>();
   if (ctime != nullptr && tree.ctimes().is_untouched(*key, {ctime->tv_sec, ctime->tv_nsec})) return {};
@@ -330,10 +322,21 @@ Result<void> RecordingDisk::vouch(int at, const char* path, const timespec* ctim
   return inode ? recorder_->vouch({inode->get(), *key}) : Result<void>();
 }
 
-Result<void> RecordingDisk::adopt_entries(const InodeKey& dir) {
-  return recorder_->tree.ctimes().lower_doubt(dir, Doubt::kUnconfirmed).and_then([&] {
-    return record_adoption(*recorder_, dir, "");
-  });
+// The change names no inode to be vouched for, because it is a part of that comparison.
+Result<void> RecordingDisk::restore_mtime(const InodeKey& dir, const Timestamp& seen, const Timestamp& wanted) {
+  const auto fd = recorder_->tree.open_inode(dir, O_RDONLY, S_IFDIR);
+  RecordedChange change(*recorder_, {{Item::Kind::kAttributes, dir}}, {});
+  if (auto begun = fd ? change.begin(dir) : fail(fd.error()); !begun) return begun;
+  const CtimeTable::Change noted(recorder_->tree.ctimes(), fd->get(), dir);
+  const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, timespec{wanted.seconds, wanted.nanoseconds}};
+  const auto restore = [&] { return call_result(::futimens(fd->get(), times.data())); };
+  return read_stat(fd->get())
+      .and_then([&](const InodeStat& now) {
+        return now.mtime == seen ? while_unprotected(fd->get(), restore) : Result<void>();
+      })
+      .and_then([&] {
+        return change.record({.op = TreeUpdate::Op::kSetStat, .offset = TreeUpdate::kSetsTimes}, {{fd->get(), dir}});
+      });
 }
 
 Result<void> RecordingDisk::check_copies(int fd, uint64_t begin, uint64_t end) {
@@ -359,8 +362,6 @@ bool RecordingDisk::may_have_lost_name(int at, const char* path) {
   return !key || recorder_->name_suspects->contains(*key);
 }
 
-bool RecordingDisk::is_replicated() const { return true; }
-
 Result<InodeKey> RecordingDisk::key_at(int at, const char* path) { return recorder_->ensure_key(at, path); }
 
 Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, int flags) {
@@ -370,9 +371,9 @@ Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, i
   if (!fd && S_ISDIR(type) && recorder_->tree.is_indexed(key) == false) return fail(ENOENT);
   if (!fd) return fail(recorder_->tree.is_lost(key).value_or(true) && recorder_->damage.met_lost(key) ? EIO : ESTALE);
   if (const auto vouched = recorder_->vouch({fd->get(), key}); !vouched) return fail(vouched.error());
-  if (S_ISREG(type) && (flags & O_ACCMODE) != O_RDONLY)
-    if (auto sent = record_size_check(*recorder_, {fd->get(), key}); !sent) return fail(sent.error());
-  return fd;
+  if (!S_ISREG(type) || (flags & O_ACCMODE) == O_RDONLY) return fd;
+  if (recorder_->tree.is_moved_out(fd->get())) return fail(recorder_->damage.met_lost(key) ? EIO : ESTALE);
+  return record_size_check(*recorder_, {fd->get(), key}).and_then([&] { return std::move(fd); });
 }
 
 }  // namespace voldfs::replica

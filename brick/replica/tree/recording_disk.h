@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "brick/replica/tree/damage_sink.h"
+#include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/name_suspects.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
@@ -59,12 +60,13 @@ class RecordingDisk final : public store::Disk {
   Result<void> reconcile(int fd, uint64_t begin, uint64_t end) override;
   bool may_have_lost_name(int at, const char* path) override;
 
-  bool is_replicated() const override;
+  bool keeps_removed() const override { return false; }
+  bool is_replicated() const override { return true; }
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;
 
-  // The directory has matched the other copies, but for entries that have no key. A heal brings those to all.
-  Result<void> adopt_entries(const InodeKey& dir);
+  // Gives all copies of the directory the mtime `wanted`, or this copy's if a client has changed that from `seen`.
+  Result<void> restore_mtime(const InodeKey& dir, const Timestamp& seen, const Timestamp& wanted);
   // Gives the inode the present time as its ctime, on the secondaries alone. Nothing of this replica's copy is sent.
   void redate_at_secondaries(const InodeKey& inode);
   // The same on all replicas, for a regular file.
@@ -75,6 +77,7 @@ class RecordingDisk final : public store::Disk {
   Result<InodeKey> compare_source(int fd, uint64_t offset, size_t size);
   ssize_t copy_piece(const KeyedInode& from, off_t from_offset, int to, off_t to_offset, std::span<std::byte> buffer);
 
+  Disk& kernel_ = plain();
   const std::unique_ptr<Recorder> recorder_;
 };
 

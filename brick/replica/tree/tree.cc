@@ -5,16 +5,19 @@
 
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <system_error>
 
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/listing.h"
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/page_flusher.h"
-#include "brick/replica/tree/system_call.h"
+#include "brick/base/system_call.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/id_folder.h"
+#include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/xattr.h"
 
 namespace voldfs::replica {
@@ -91,6 +94,38 @@ Tree::~Tree() = default;
 
 bool Tree::is_local(const InodeKey& dir, std::string_view name) {
   return dir == store::kDotKey && std::ranges::find(kSharedInDot, name) == kSharedInDot.end();
+}
+
+bool Tree::is_damage(Error error) const { return error.code == EXDEV || voldfs::is_damage(error, dot_); }
+
+bool Tree::has_appeared(int dir, const InodeKey& key, const char* name) const {
+  struct statx entry {};
+  return ctimes_->doubt_of(dir, key) > Doubt::kUnconfirmed &&
+         ::statx(dir, name, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &entry) == 0 && (entry.stx_mask & STATX_BTIME) &&
+         Timestamp{entry.stx_btime.tv_sec, entry.stx_btime.tv_nsec} > ctimes_->watched_from();
+}
+
+// The kernel says "/" if it knows no path, and gives an error for one that is too long.
+Result<std::string> Tree::cached_path(int fd) const {
+  const auto path_of = [](int inode) {
+    std::error_code is_unknown;
+    return std::filesystem::read_symlink(store::MagicLink(inode).c_str(), is_unknown).native();
+  };
+  const std::string root = path_of(root_), whole = path_of(fd);
+  if (fd == root_ || (whole == root && root.size() > 1)) return "/";
+  if (whole.size() <= 1 || whole.ends_with(" (deleted)")) return fail(ENOENT);
+  if (root.size() > 1 && !whole.starts_with(root + "/")) return fail(EXDEV);
+  const std::string path = whole.substr(root.size() > 1 ? root.size() : 0);
+  constexpr std::string_view kDot = "/.voldfs/";
+  const std::string in_dot =
+      path.starts_with(kDot) ? path.substr(kDot.size(), path.find('/', kDot.size()) - kDot.size()) : kTreeFolder;
+  if (in_dot != kTreeFolder && is_local(store::kDotKey, in_dot)) return fail(EXDEV);  // as in the quarantine
+  return path;
+}
+
+bool Tree::is_moved_out(int fd) const {
+  const auto stat = cached_path(fd) == fail(EXDEV) ? read_stat(fd) : fail(ENOENT);
+  return stat && (S_ISDIR(stat->mode) || stat->links == 1);
 }
 
 Result<std::set<InodeKey>> Tree::mapped_files() const {

@@ -43,6 +43,17 @@ class Tree {
   InFlight& in_flight() const { return *in_flight_; }
   ErasureWatch& erasure() const { return *erasure_; }
 
+  // Whether the error says that a part of this copy cannot be read, although its file system works. That includes
+  // EXDEV, which means that something is mounted on it.
+  bool is_damage(Error error) const;
+  // Whether the entry `name` was born after this replica's first start, in a directory that another program has
+  // touched.
+  bool has_appeared(int dir, const InodeKey& key, const char* name) const;
+  // The inode's path from the root, such as "/a/b". A file handle also opens what has been moved out of the tree, and
+  // the result is then EXDEV. ENOENT: the kernel knows no path, as of a file that nobody has looked up for a while.
+  Result<std::string> cached_path(int fd) const;
+  // Whether the inode's only name is known to lie outside of the tree.
+  bool is_moved_out(int fd) const;
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);
   // The files that a primary changes through mappings. No log and no note tells of those changes.

@@ -11,6 +11,7 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/sync_file_system.h"
+#include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/heal_options.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -92,7 +93,11 @@ Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byt
   }
 }
 
-Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, const ProbeHooks& hooks) {
+Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, ProbeHooks hooks) {
+  // A full heal has given keys to all files from before the set, unless it had to skip this directory.
+  hooks.before_directory = [this](int dir, const InodeKey& key) {
+    quarantine_foreign_entries(copy_.tree, copy_.quarantine, dir, key, copy_.quarantine.mark_of(key) == Mark::kNone);
+  };
   const auto probes = decode_probes(payload);
   if (!probes) return fail(EPROTO);
   const auto readings = read_probes(copy_.tree, copy_.quarantine, *probes, hooks);
@@ -107,6 +112,8 @@ Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, const P
     } else if (reading.error != 0) {
       return fail(reading.error);
     }
+    if (link_features_ & kLinkMtimes)
+      reply.blob(std::as_bytes(std::span(reading.mtime ? &*reading.mtime : nullptr, reading.mtime ? 1 : 0)));
   }
   return reply;
 }

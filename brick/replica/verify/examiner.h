@@ -30,7 +30,7 @@ class Examiner {
   Result<VarintWriter> answer(HealMessage type, std::span<const std::byte> payload, const std::function<void()>& rest);
 
  private:
-  Result<VarintWriter> probe(std::span<const std::byte> payload, const ProbeHooks& hooks);
+  Result<VarintWriter> probe(std::span<const std::byte> payload, ProbeHooks hooks);
   Result<VarintWriter> list_names(std::span<const std::byte> payload, const std::function<void()>& rest);
   Result<VarintWriter> merge_passes(VarintReader& request);
   VarintWriter survey();

@@ -1,7 +1,7 @@
 #include "brick/replica/verify/judgement.h"
 
 #include <algorithm>
-#include <compare>
+#include <array>
 #include <optional>
 
 #include "brick/base/config/replica_entry.h"
@@ -10,17 +10,7 @@
 namespace voldfs::replica {
 namespace {
 
-// Of a group of equal copies. The fields count in this order.
-struct Merit {
-  bool is_unblemished = false;
-  int votes = 0;
-  bool is_confirmed = false;
-  bool is_untouched = false;
-  int64_t entries = 0;  // damage loses entries, and fsck gathers them in lost+found
-  bool is_chosen = false;
-
-  std::strong_ordering operator<=>(const Merit&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
-};
+using Merit = std::array<int64_t, static_cast<size_t>(Criterion::kCount) + 1>;  // by Criterion
 
 Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
                const Id& source) {
@@ -30,32 +20,41 @@ Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& diff
       if (DigestTable::origin_of(voters[i]) == evidence.origin) return mismatch.readings[i].digest != digest;
     return evidence.origin == 0;
   };
-  Merit merit{.is_untouched = true};
-  bool is_refuted = false;
+  bool is_unmarked = false, is_refuted = false, is_confirmed = false, is_chosen = false;
+  int64_t copies = 0, untouched = 0, votes = 0, entries = 0;
   for (size_t i = 0; i < voters.size(); ++i) {
-    if (mismatch.readings[i].digest != digest) continue;
+    const Reading& reading = mismatch.readings[i];
+    if (reading.digest != digest) continue;
     const Evidence& evidence = difference.evidence[i];
-    merit.entries = static_cast<int64_t>(mismatch.readings[i].weight) * (difference.path() == "/lost+found" ? -1 : 1);
-    merit.is_unblemished |= evidence.mark < Mark::kDamaged;
-    merit.votes += is_own_vote(evidence) ? 1 : 0;
-    merit.is_confirmed |= evidence.standing == Standing::kConfirmed;
-    merit.is_untouched &= mismatch.readings[i].doubt == Doubt::kNone;
-    merit.is_chosen |= is_same_replica(voters[i], source);
+    const bool has_keyless_entry =
+        mismatch.probe.kind == Item::Kind::kEntry && reading.core != 0 && reading.core != digest;
+    ++copies;
+    untouched += reading.doubt == Doubt::kNone && !has_keyless_entry ? 1 : 0;
+    votes += is_own_vote(evidence) ? 1 : 0;
+    entries = static_cast<int64_t>(reading.weight) * (difference.path() == "/lost+found" ? -1 : 1);
+    is_unmarked |= evidence.mark < Mark::kDamaged;
     is_refuted |= evidence.standing == Standing::kRefuted;
+    is_confirmed |= evidence.standing == Standing::kConfirmed;
+    is_chosen |= is_same_replica(voters[i], source);
   }
-  merit.is_unblemished &= merit.is_confirmed || !is_refuted;
-  merit.votes = std::max(merit.votes, 1);
-  return merit;
+  return {is_unmarked && (is_confirmed || !is_refuted),
+          untouched != 0,
+          std::max<int64_t>(votes, 1),
+          is_confirmed,
+          untouched == copies,
+          entries,
+          is_chosen};
 }
 
 // The digest of the best group. Nothing: two are equally good, or no copy can be read.
 std::optional<uint64_t> prevailing(const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
-                                   const Id& source) {
-  Merit best;
+                                   const Id& source, Criterion ignored) {
+  std::optional<Merit> best;
   std::optional<uint64_t> digest;
   for (const Reading& reading : mismatch.readings) {
     if (!reading.is_readable() || reading.digest == digest) continue;
-    const Merit merit = merit_of(reading.digest, mismatch, difference, voters, source);
+    Merit merit = merit_of(reading.digest, mismatch, difference, voters, source);
+    merit.at(static_cast<size_t>(ignored)) = 0;
     if (merit == best) digest.reset();
     if (merit > best) best = merit, digest = reading.digest;
   }
@@ -85,12 +84,20 @@ const char* Difference::what() const {
   return "attributes";
 }
 
-std::vector<Mark> judge(const Difference& difference, std::span<const Id> voters, const Id& source) {
+bool Difference::is_only_of_mtime() const {
+  const std::vector<Reading>& readings = mismatches.front().readings;
+  const auto has_same_rest = [&](const Reading& each) {
+    return each.is_readable() && each.core == readings.front().core;
+  };
+  return mismatches.size() == 1 && readings.front().mtime && std::ranges::all_of(readings, has_same_rest);
+}
+
+std::vector<Mark> judge(const Difference& difference, std::span<const Id> voters, const Id& source, Criterion ignored) {
   std::vector<Mark> decided(voters.size(), Mark::kNone), undecided(voters.size(), Mark::kTied);
   bool is_content_tied = false;
   for (const Mismatch& mismatch : difference.mismatches) {
     const bool is_content = mismatch.probe.kind != Item::Kind::kAttributes;  // tied attributes follow it
-    const auto right = prevailing(mismatch, difference, voters, is_content ? source : Id{});
+    const auto right = prevailing(mismatch, difference, voters, is_content ? source : Id{}, ignored);
     is_content_tied |= is_content && !right;
     for (size_t i = 0; i < voters.size(); ++i) {
       const Reading& reading = mismatch.readings[i];

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -33,11 +34,36 @@ struct Difference {
   std::vector<Evidence> evidence{};
 
   std::string path() const;
-  const char* what() const;  // "attributes", "entries" or "data"
+  const char* what() const;       // "attributes", "entries" or "data"
+  bool is_only_of_mtime() const;  // of a directory
+};
+
+// What makes one group of equal copies better than another. The first that tells two groups apart decides.
+enum class Criterion : uint8_t {
+  kUnblemished,   // No stored digest refutes it, and not all of its copies are marked.
+  kAnyUntouched,  // Another program may have made the same change on several bricks, so this comes before the votes.
+  kVotes,
+  kConfirmed,  // by a stored digest
+  kAllUntouched,
+  kEntries,  // Damage loses entries, and fsck gathers them in lost+found.
+  kChosen,   // by the administrator
+  kCount,
 };
 
 // Returns the mark that each copy deserves: kNone for the sound ones, of which there may be none. `source` is the
-// administrator's choice for a tie, or none.
-std::vector<Mark> judge(const Difference& difference, std::span<const Id> voters, const Id& source);
+// administrator's choice for a tie, or none. Only the test has a criterion `ignored`, to show that it is needed.
+std::vector<Mark> judge(const Difference& difference, std::span<const Id> voters, const Id& source,
+                        Criterion ignored = Criterion::kCount);
+
+struct Judged {
+  Difference difference;
+  std::vector<Mark> marks;  // as judge() gives them
+
+  bool has_primary_lost() const { return marks[0] != Mark::kNone && std::ranges::count(marks, Mark::kNone) != 0; }
+  // Whether a heal from the one replica would repair the other's copy.
+  bool repairs(size_t source, size_t target) const {
+    return marks[source] == Mark::kNone && marks[target] != Mark::kNone && !difference.evidence[target].needs_fsck;
+  }
+};
 
 }  // namespace voldfs::replica

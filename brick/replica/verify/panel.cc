@@ -86,6 +86,9 @@ Reading Panel::take_reading(size_t replica, VarintReader& reply) const {
     reading.doubt = static_cast<Doubt>(reply.number(static_cast<uint64_t>(Doubt::kAll)));
     reading.error = static_cast<int>(reply.number(INT32_MAX));
   }
+  if (auto bytes = knows(replica, kLinkMtimes) ? reply.blob() : std::span<const std::byte>(); !bytes.empty()) {
+    if (!encoding::take(bytes, reading.mtime.emplace()) || !reading.mtime->is_valid()) reply.reject();
+  }
   if (!has_disputes()) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
   return reading;
 }
@@ -162,7 +165,7 @@ Result<void> Panel::vouch(std::span<const InodeKey> keys) {
 Result<void> Panel::mark(size_t replica, std::span<const QuarantineEntry> entries) {
   VarintWriter request;
   for (const QuarantineEntry& entry : entries)
-    request.text(entry.path).text(entry.reason).key(entry.inode).number(static_cast<uint64_t>(entry.mark));
+    request.text(entry.path).text(entry.reason.text).key(entry.inode).number(static_cast<uint64_t>(entry.mark));
   return entries.empty() ? Result<void>() : ask(HealMessage::kMark, request, {}, replica, replica + 1);
 }
 

@@ -93,8 +93,9 @@ Result<Reading> digest_inode(Tree& tree, const Quarantine& quarantine, const Pro
   Reading reading{.former_digest = digest_attributes(probe.inode, inode.state)};
   inode.state = probe.inode == store::kDotKey ? InodeState{} : without_host_xattrs(std::move(inode.state));
   reading.digest = digest_attributes(probe.inode, inode.state);
-  inode.state.stat.mtime = {};
-  if (S_ISDIR(mode)) reading.core = digest_attributes(probe.inode, inode.state);
+  if (!S_ISDIR(mode)) return reading;
+  reading.mtime = std::exchange(inode.state.stat.mtime, {});
+  reading.core = digest_attributes(probe.inode, inode.state);
   return reading;
 }
 
@@ -105,6 +106,8 @@ Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Pro
   if (quarantine.mark_of(probe.inode) == Mark::kWithheld) return fail(EIO);
   // Each comparison begins with the attributes, and has to read them after its beginning.
   const bool begins = probe.kind == Item::Kind::kAttributes;
+  if (begins && hooks.before_directory && S_ISDIR(inode->state.stat.mode))
+    hooks.before_directory(inode->fd.get(), probe.inode);
   const Doubt doubt = begins ? tree.ctimes().begin_comparison(inode->fd.get(), probe.inode)
                              : tree.ctimes().doubt_of(inode->fd.get(), probe.inode);
   if (begins && doubt != Doubt::kNone) inode = open_linked(tree, probe.inode);
@@ -150,12 +153,12 @@ Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantin
     const auto found = digest_probe(tree, quarantine, probe, buffer->bytes, hooks);
     if (found) {
       readings.push_back({std::max(found->digest, Reading::kEmpty), found->weight,
-                          std::max(found->core, Reading::kEmpty), found->doubt, found->former_digest});
+                          std::max(found->core, Reading::kEmpty), found->doubt, found->former_digest, 0, found->mtime});
     } else if (found.error().code == ESTALE) {
       const auto is_indexed = tree.is_indexed(probe.inode);
       if (!is_indexed) return fail(is_indexed.error());
       readings.push_back({Reading::kAbsent, *is_indexed || quarantine.mark_of(probe.inode) != Mark::kNone});
-    } else if (is_damage(found.error(), tree.dot())) {
+    } else if (tree.is_damage(found.error())) {
       readings.push_back({Reading::kUnreadable});
     } else if (const int code = found.error().code;
                code == ENOMEM || code == EMFILE || code == ENFILE || disk_health(tree.dot()) != DiskHealth::kOk) {

@@ -38,8 +38,9 @@ struct Reading {
   // that have no key.
   uint64_t core = 0;
   Doubt doubt = Doubt::kNone;
-  uint64_t former_digest = 0;  // as releases without kLinkDoubts compute it, with the host's own attributes
-  int error = 0;               // with kUnreadable: an errno that says nothing about the copy
+  uint64_t former_digest = 0;        // as releases without kLinkDoubts compute it, with the host's own attributes
+  int error = 0;                     // with kUnreadable: an errno that says nothing about the copy
+  std::optional<Timestamp> mtime{};  // of a directory's attributes, with kLinkMtimes
 
   bool is_readable() const { return digest >= kEmpty; }
   // These add up to the digest of a whole directory, or of a whole file whose probes begin at whole chunks.
@@ -54,10 +55,11 @@ struct EntryDigest {
   void add_to(Reading& sum) const { sum.digest += digest, sum.core += weight != 0 ? digest : 0, sum.weight += weight; }
 };
 
-// Either may be empty.
+// Each may be empty.
 struct ProbeHooks {
   std::function<void()> rest{};  // between two reads of the disk
   std::function<void(const EntryDigest&)> on_entry{};
+  std::function<void(int dir, const InodeKey&)> before_directory{};  // before its attributes are read
 };
 
 // Reads data past the page cache. Fails only if the whole disk has failed, or memory or descriptors are short.

@@ -28,6 +28,9 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
                     .uptime_s = directory.uptime_s()};
   out.origin.unknown = {
       {"brick", identity.brick.uuid()}, {"volume", identity.volume.uuid()}, {"ordinal", identity.ordinal}};
+  const WriteProtection::State protection = directory.write_protection();
+  out.write_protected = protection.is_on;
+  if (!protection.obstacle.empty()) out.write_protection_error = protection.obstacle;
   if (!policy->keyring.previous.empty()) out.rotation_ends = policy->keyring.previous_until_s;
   for (const ReplicaEntry& entry : directory.replicas())
     if (is_same_replica(entry.id, identity.replica)) out.listen = endpoint_text(entry.host, entry.port);

@@ -57,7 +57,7 @@ Result<std::unique_ptr<SlotFile>> SlotFile::create(int dot, const Id& boot, uint
   const size_t bytes = file_bytes(slots);
   const auto memory = store::map_new(dot, name.c_str(), fd.get(), bytes);
   if (!memory) {
-    store::disk().unlinkat(dot, name.c_str(), 0);
+    store::remove_leftover(dot, name.c_str());
     return fail(memory.error());
   }
   std::unique_ptr<SlotFile> file(new SlotFile(*memory, bytes));

@@ -35,8 +35,9 @@ constexpr int64_t kLockWaitMs = 2'000;  // who served the brick was killed, and 
 Explained<std::shared_ptr<BrickDirectory>> BrickDirectory::open(const StoreOptions& options) {
   const RootScope scope;
   std::shared_ptr<BrickDirectory> self(new BrickDirectory(options));
-  self->root_.reset(::open(options.path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!self->root_) return explain(self->complaint("cannot be opened", Error::from_errno()));
+  auto root = open_underneath_protection(options.path);
+  if (!root) return explain(self->complaint("cannot be opened", root.error()));
+  self->root_ = std::move(*root);
   self->dot_.reset(openat(self->root(), ".voldfs", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   const auto is_brick = self->dot_ ? exists_at(self->dot(), "brick.json", 0) : fail_errno();
   if (!is_brick && is_disk_error(is_brick.error())) return explain(self->complaint("cannot be read", is_brick.error()));
@@ -54,6 +55,8 @@ Explained<std::shared_ptr<BrickDirectory>> BrickDirectory::open(const StoreOptio
   if (auto noted = self->lock_out_older_programs(self->map_); !noted)
     return explain(self->complaint("cannot write brick.json", noted.error()));
   self->heed_options();
+  if (options.heeds_write_protect) self->protection_.emplace(options.path, self->root());
+  self->apply_write_protection(self->map_);
   return self;
 }
 
@@ -235,6 +238,10 @@ void BrickDirectory::heed_options() {
   min_free_percent_ = kMinFreeOption.stored(map_.options).value_or(options_.min_free_percent);
 }
 
+void BrickDirectory::apply_write_protection(const MapDocument& map) {
+  if (protection_) protection_->set(wants_write_protection(identity_.volume, map.options));
+}
+
 Result<void> BrickDirectory::put_map(std::string_view document) {
   auto found = MapDocument::parse(document);
   if (!found) return fail(EINVAL);
@@ -252,6 +259,7 @@ Result<void> BrickDirectory::put_map(std::string_view document) {
   const RootScope scope;
   if (auto noted = lock_out_older_programs(*found); !noted) return noted;
   if (auto written = write_small_file(dot_.get(), "map.json", document, 0600); !written) return written;
+  apply_write_protection(*found);  // before the status shows the map's version, for which `volume set` waits
   const std::lock_guard lock(map_mutex_);
   map_ = std::move(*found);
   heed_options();

@@ -6,12 +6,14 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "brick/base/clock.h"
 #include "brick/base/disk/pacer.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/map_document.h"
@@ -58,6 +60,9 @@ class BrickDirectory {
   bool is_leaving() const { return is_leaving_.load(); }
   bool is_only_brick() const { return is_only_brick_.load(); }
   uint32_t min_free_percent() const { return min_free_percent_.load(); }
+  WriteProtection::State write_protection() const {
+    return protection_ ? protection_->state() : WriteProtection::State{};
+  }
 
   // "The brick PATH ", followed by `sentence`.
   std::string complaint(const std::string& sentence) const;
@@ -73,10 +78,12 @@ class BrickDirectory {
   Explained<void> load_map();
   Result<void> lock_out_older_programs(const MapDocument& next);
   void heed_options();
+  void apply_write_protection(const MapDocument& map);
 
   const StoreOptions options_;
   const int64_t opened_at_ = ::time(nullptr), opened_ms_ = boottime_ms();
   unique_fd root_, dot_, lock_;
+  std::optional<WriteProtection> protection_;  // after lock_, so that a brick without a lock has no protection either
   Identity identity_;
   Pacer pacer_;
   std::vector<uint8_t> secret_, handle_key_;

@@ -14,8 +14,10 @@
 
 namespace voldfs::store {
 
-// Makes every change of a brick's tree: the users' files, and those of `.voldfs/` that replicas share. This class only
-// calls the kernel. At the primary of a replica set, a subclass also sends each outcome to the other replicas.
+// Makes every change of a brick's tree: the users' files, and those of `.voldfs/` that replicas share. PlainDisk only
+// calls the kernel. At the primary of a replica set, RecordingDisk also sends each outcome to the other replicas, and
+// KeepingDisk saves what snapshots need. No method has a default, so a new one does not compile until each of the three
+// handles it. A default that called the kernel would change the primary's copy alone.
 //
 // A method with the name of a system call returns what that does, and sets errno. A path is relative to a directory's
 // descriptor, and its last component is never followed. Any thread.
@@ -30,71 +32,77 @@ class Disk {
   Disk& operator=(const Disk&) = delete;
 
   // For O_CREAT, O_TRUNC and O_TMPFILE. A file made with O_TMPFILE must be linked before it gets data.
-  virtual int openat(int dir, const char* path, int flags, mode_t mode);
-  virtual int mkdirat(int dir, const char* path, mode_t mode);
-  virtual int mknodat(int dir, const char* path, mode_t mode, dev_t device);
-  virtual int symlinkat(const char* target, int dir, const char* path);
-  virtual int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags);
-  virtual int unlinkat(int dir, const char* path, int flags);
-  virtual int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags);
-  int renameat(int from_dir, const char* from, int to_dir, const char* to) {
+  [[nodiscard]] virtual int openat(int dir, const char* path, int flags, mode_t mode) = 0;
+  [[nodiscard]] virtual int mkdirat(int dir, const char* path, mode_t mode) = 0;
+  [[nodiscard]] virtual int mknodat(int dir, const char* path, mode_t mode, dev_t device) = 0;
+  [[nodiscard]] virtual int symlinkat(const char* target, int dir, const char* path) = 0;
+  [[nodiscard]] virtual int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags) = 0;
+  [[nodiscard]] virtual int unlinkat(int dir, const char* path, int flags) = 0;
+  [[nodiscard]] virtual int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) = 0;
+  [[nodiscard]] int renameat(int from_dir, const char* from, int to_dir, const char* to) {
     return renameat2(from_dir, from, to_dir, to, 0);
   }
 
   // In this group an empty path means `at` itself. All but set_flags() take an O_PATH descriptor too.
-  virtual int fchownat(int at, const char* path, uid_t uid, gid_t gid);
-  virtual int fchmod(int fd, mode_t mode);
-  virtual int utimensat(int at, const char* path, const timespec* times);
-  virtual int setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags);
-  virtual int removexattrat(int at, const char* path, const char* name);
-  virtual int set_flags(int fd, int flags);  // FS_IOC_SETFLAGS
-  int fchown(int fd, uid_t uid, gid_t gid) { return fchownat(fd, "", uid, gid); }
-  int futimens(int fd, const timespec* times) { return utimensat(fd, "", times); }
+  [[nodiscard]] virtual int fchownat(int at, const char* path, uid_t uid, gid_t gid) = 0;
+  [[nodiscard]] virtual int fchmod(int fd, mode_t mode) = 0;
+  [[nodiscard]] virtual int utimensat(int at, const char* path, const timespec* times) = 0;
+  [[nodiscard]] virtual int setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value,
+                                       int flags) = 0;
+  [[nodiscard]] virtual int removexattrat(int at, const char* path, const char* name) = 0;
+  [[nodiscard]] virtual int set_flags(int fd, int flags) = 0;  // FS_IOC_SETFLAGS
+  [[nodiscard]] int fchown(int fd, uid_t uid, gid_t gid) { return fchownat(fd, "", uid, gid); }
+  [[nodiscard]] int futimens(int fd, const timespec* times) { return utimensat(fd, "", times); }
 
   // Changes nothing, but a replica set has to learn of data that cannot be read.
-  virtual ssize_t pread(int fd, std::span<std::byte> out, off_t offset);
+  [[nodiscard]] virtual ssize_t pread(int fd, std::span<std::byte> out, off_t offset) = 0;
   // `flags`: RWF_APPEND, RWF_SYNC and RWF_DSYNC of pwritev2(2).
-  virtual ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags);
-  virtual ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size);
-  virtual int ftruncate(int fd, off_t size);
-  virtual int truncate(int fd, off_t size);  // truncate(2) of the file, which need not be open for writing
-  virtual int fallocate(int fd, int mode, off_t offset, off_t size);
+  [[nodiscard]] virtual ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) = 0;
+  [[nodiscard]] virtual ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset,
+                                                size_t size) = 0;
+  [[nodiscard]] virtual int ftruncate(int fd, off_t size) = 0;
+  [[nodiscard]] virtual int truncate(int fd,
+                                     off_t size) = 0;  // truncate(2) of the file, which need not be open for writing
+  [[nodiscard]] virtual int fallocate(int fd, int mode, off_t offset, off_t size) = 0;
   // Calls pwrite() until all of `data` is written.
   Result<void> write_all(int fd, std::span<const std::byte> data, uint64_t offset);
   // Runs `change`, which stores into `bytes`: the mapping of `file` at `offset`. See MappedWriter.
   virtual void store_mapped(const InodeKey& file, uint64_t offset, std::span<const std::byte> bytes,
-                            const std::function<void()>& change);
+                            const std::function<void()>& change) = 0;
 
-  virtual int fsync(int fd);
-  virtual int fdatasync(int fd);
-  virtual int syncfs(int fd);
-  virtual int sync_file_range(int fd, off_t offset, off_t size, unsigned flags);
+  [[nodiscard]] virtual int fsync(int fd) = 0;
+  [[nodiscard]] virtual int fdatasync(int fd) = 0;
+  [[nodiscard]] virtual int syncfs(int fd) = 0;
+  [[nodiscard]] virtual int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) = 0;
 
   // The ctime that clients are to see of `path` in `at`, or of `at` if the path is empty. `own` is what stat(2) has
   // just returned. They differ where another replica was primary at the last change.
-  virtual timespec reported_ctime(int at, const char* path, const timespec& own);
+  [[nodiscard]] virtual timespec reported_ctime(int at, const char* path, const timespec& own) = 0;
   // Call before a request relies on the attributes or entries of `path` in `at`, or of `at`. If another program has
   // touched it, a replica set compares its copies first. EIO: this one has lost. `ctime`: as `own` above, or null.
-  virtual Result<void> vouch(int /*at*/, const char* /*path*/, const timespec* /*ctime*/) { return {}; }
+  virtual Result<void> vouch(int at, const char* path, const timespec* ctime) = 0;
   // For a mover, which keeps what this copy has and removes all. A replica set compares the inode's attributes, its
   // entries, and these bytes. EBUSY: try again. EIO: the copies differ, and none is known to be sound.
-  virtual Result<void> check_copies(int /*fd*/, uint64_t /*begin*/, uint64_t /*end*/) { return {}; }
+  virtual Result<void> check_copies(int fd, uint64_t begin, uint64_t end) = 0;
   // Call before a client learns in another way than by pread() what these bytes are. A replica set makes its copies
   // agree on them, if a blackout has left that open.
-  virtual Result<void> reconcile(int /*fd*/, uint64_t /*begin*/, uint64_t /*end*/) { return {}; }
+  virtual Result<void> reconcile(int fd, uint64_t begin, uint64_t end) = 0;
   // For an unclean brick. False: the power cut has taken no link or rename of the file `path` in `at` from this disk.
-  virtual bool may_have_lost_name(int /*at*/, const char* /*path*/) { return true; }
+  [[nodiscard]] virtual bool may_have_lost_name(int at, const char* path) = 0;
 
   // Whether a removed inode may live on for a snapshot, with a link but without its id (past/keeping_disk.h).
-  virtual bool keeps_removed() const { return false; }
+  [[nodiscard]] virtual bool keeps_removed() const = 0;
 
   // Only a replicated disk has keys.
-  virtual bool is_replicated() const;
+  [[nodiscard]] virtual bool is_replicated() const = 0;
   // The key of `path` in `at`, or of `at` if the path is empty. An inode that has none gets one.
-  virtual Result<InodeKey> key_at(int at, const char* path);
+  virtual Result<InodeKey> key_at(int at, const char* path) = 0;
   // `type`: the S_IFMT bits. ESTALE: no inode of that type has the key. ENOENT: the directory was surely removed.
-  virtual Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags);
+  virtual Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) = 0;
 };
+
+// Removes a name that no client can see, and that does no harm if it stays. A failure is only logged.
+void remove_leftover(int dir, const char* path, int flags = 0);
 
 // The disk of the calling thread's innermost DiskScope. Without one it is the plain disk, but a process that has
 // called require_disk_scopes() ends: a replica would change its own copy alone.

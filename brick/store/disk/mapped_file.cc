@@ -97,8 +97,8 @@ Result<void*> map_or_replace(int dot, const char* name, const char* fresh, int f
   if (!memory) return memory;
   auto replaced = replace(dot, name, fresh, {static_cast<const std::byte*>(*memory), bytes});
   if (!replaced) {
-    disk().unlinkat(dot, fresh, 0);
-    disk().unlinkat(dot, name, 0);  // what it says grows old
+    remove_leftover(dot, fresh);
+    remove_leftover(dot, name);  // what it says grows old
     warn_of_volatile(name, replaced.error());
     return memory;
   }
@@ -111,7 +111,7 @@ Result<void*> map_own(int dot, const char* name, const char* fresh, size_t bytes
   struct stat stat;
   if (known && fstat(known.get(), &stat) == 0 && stat.st_size == static_cast<off_t>(bytes))
     return map_or_replace(dot, name, fresh, known.get(), bytes);
-  disk().unlinkat(dot, name, 0);
+  remove_leftover(dot, name);
   const unique_fd fd(disk().openat(dot, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!fd) return fail_errno();
   return map_new(dot, name, fd.get(), bytes);
@@ -120,7 +120,7 @@ Result<void*> map_own(int dot, const char* name, const char* fresh, size_t bytes
 Result<void*> map_own_or_volatile(int dot, const char* name, const char* fresh, size_t bytes) {
   auto memory = map_own(dot, name, fresh, bytes);
   if (memory) return memory;
-  disk().unlinkat(dot, name, 0);  // or a MappedWriter would take the memory for its mapping
+  remove_leftover(dot, name);  // or a MappedWriter would take the memory for its mapping
   warn_of_volatile(name, memory.error());
   return map(-1, bytes, MAP_PRIVATE | MAP_ANONYMOUS);
 }

@@ -27,7 +27,7 @@ Result<void> take_stubs_name(int from_dir, const std::string& from_name, const D
 Result<void> give_name_to_stub(Store& store, const Directory& dir, const std::string& name, const Id& copy,
                                const Id& home_brick) {
   const std::string built = copy.hex();
-  disk().unlinkat(store.tmp(), built.c_str(), 0);  // of an attempt that was cut
+  remove_leftover(store.tmp(), built.c_str());  // of an attempt that was cut
   unique_fd fd(disk().openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
   if (!fd) return fail_errno();
   if (disk().fchmod(fd.get(), kStubMode) != 0) return fail_errno();

@@ -23,7 +23,7 @@ Result<void> write_stub(Store& store, const Directory& dir, const std::string& n
   if (!fd) return fail_errno();
   auto put = set_xattr(fd.get(), kXattrLink, encode_link(link));
   if (put && disk().renameat(store.tmp(), built.c_str(), dir.fd(), name.c_str()) != 0) put = fail_errno();
-  if (!put) disk().unlinkat(store.tmp(), built.c_str(), 0);
+  if (!put) remove_leftover(store.tmp(), built.c_str());
   return put;
 }
 

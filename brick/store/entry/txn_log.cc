@@ -83,7 +83,7 @@ Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire
     const auto is_recorded = exists_at(store.txn(), record.c_str());
     if (!is_recorded) return fail(is_recorded.error());
     if (*is_recorded || !is_unprepared(store.txn(), stub)) return fail(EEXIST);
-    disk().unlinkat(store.txn(), stub.c_str(), 0);  // of an attempt that failed
+    remove_leftover(store.txn(), stub.c_str());  // of an attempt that failed
     fd.reset(make());
   }
   if (!fd) return fail_errno();
@@ -97,7 +97,7 @@ Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire
     return {};
   };
   auto prepared = prepare();
-  if (!prepared) disk().unlinkat(store.txn(), stub.c_str(), 0);
+  if (!prepared) remove_leftover(store.txn(), stub.c_str());
   return prepared;
 }
 

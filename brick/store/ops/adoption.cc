@@ -81,7 +81,8 @@ Result<wire::EntryBody> unite_directory(Store& store, const wire::MaterializeBod
                                         std::span<const std::byte> xattrs) {
   const wire::DirRecord& wanted = body.record;
   if (auto checked = check_record(store, wanted); !checked) return fail(checked.error());
-  if (auto live = store.directories().tombstones().refuse(wanted.id, wire::kDirRemoved); !live) return fail(live.error());
+  if (auto live = store.directories().tombstones().refuse(wanted.id, wire::kDirRemoved); !live)
+    return fail(live.error());
   const bool root = wanted.id == kRootId;
   auto parent = store.directories().find_in_tree(wanted.parent);
   if (!parent) return fail(parent.error());
@@ -158,7 +159,7 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
   if (put && disk().renameat2(store.tmp(), built.c_str(), dir->fd(), name.c_str(), RENAME_NOREPLACE) != 0)
     put = fail_errno();
   if (!put) {
-    disk().unlinkat(store.tmp(), built.c_str(), 0);
+    remove_leftover(store.tmp(), built.c_str());
     return fail(put.error());
   }
   if (link.type == wire::ObjectType::kDirectory) {

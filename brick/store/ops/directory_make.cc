@@ -85,7 +85,7 @@ Result<void> make_empty(int dir, const char* name, mode_t mode, const Credential
   RootScope scope;
   if (disk().fchownat(dir, name, caller.uid, -1) == 0) return {};
   const int error = errno;
-  disk().unlinkat(dir, name, AT_REMOVEDIR);
+  remove_leftover(dir, name, AT_REMOVEDIR);
   return fail(error);
 }
 
@@ -104,7 +104,7 @@ Result<DirectoryPtr> make_in_place(Store& store, const Directory& parent, const 
     return store.directories().establish(std::move(*fd), record, !maker.asks_again);
   };
   auto made = establish();
-  if (!made) disk().unlinkat(parent.fd(), name.c_str(), AT_REMOVEDIR);
+  if (!made) remove_leftover(parent.fd(), name.c_str(), AT_REMOVEDIR);
   return made;
 }
 
@@ -158,7 +158,7 @@ Result<DirectoryPtr> build_copy(Store& store, const wire::MaterializeBody& body,
   const auto make = [&] { return disk().mkdirat(store.tmp(), name.c_str(), body.attr.mode & kPermissions) == 0; };
   if (!make()) {
     if (errno != EEXIST) return fail_errno();
-    disk().unlinkat(store.tmp(), name.c_str(), AT_REMOVEDIR);  // of an attempt that was cut
+    remove_leftover(store.tmp(), name.c_str(), AT_REMOVEDIR);  // of an attempt that was cut
     if (!make()) return fail_errno();
   }
   auto fd = open_directory(store.tmp(), name);

@@ -135,7 +135,7 @@ void Keeper::forget_if_absent(const Entry& entry) {
   struct stat record {};
   if (::fstatat(past_.dot, path.c_str(), &record, AT_SYMLINK_NOFOLLOW) == 0 && record.st_size == 0 &&
       exists_at(entry.dir, entry.name) == false)
-    disk().unlinkat(past_.dot, path.c_str(), 0);
+    remove_leftover(past_.dot, path.c_str());
 }
 
 // A deleted layer may still have the file's handle. The marker then stays, and tells the merge to drop that.
@@ -144,7 +144,7 @@ void Keeper::forget_if_new(const RecordKey& key) {
   if (!found || found->kind != Need::Kind::kNew) return;
   for (const auto& later : set_->between(found->layer->number + 1))
     if (exists_at(past_.dot, RecordPaths(later->number, key).handle().c_str()) != false) return;
-  disk().unlinkat(past_.dot, found->paths.state().c_str(), 0);
+  remove_leftover(past_.dot, found->paths.state().c_str());
 }
 
 std::string Keeper::transit_path(const Id& id, bool is_moved) {

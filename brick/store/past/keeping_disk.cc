@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/uio.h>
 
+#include "brick/base/system_call.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/xattr.h"
@@ -16,13 +17,6 @@ using past::Keeper;
 using past::KeepingScope;
 using past::RecordKey;
 using past::result_of;
-
-int failed_with(Error error) {
-  errno = error.code;
-  return -1;
-}
-
-int returned_for(const Result<void>& result) { return result ? 0 : failed_with(result.error()); }
 
 Result<void> without_value(const auto& result) { return result ? Result<void>() : fail(result.error()); }
 
@@ -76,10 +70,10 @@ int KeepingDisk::create(int dir, const char* path, const Call& call) {
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
   const auto entry = past::Entry::at(dir, path);
-  if (!entry) return failed_with(entry.error());
+  if (!entry) return with_errno(entry.error());
   Keeper keeper(*past_, {entry->parent});
   const auto kept = or_give_up(keeper.keep_name(*entry));
-  return kept ? call() : failed_with(kept.error());
+  return kept ? call() : with_errno(kept.error());
 }
 
 // Only the brick's own files are opened with O_TRUNC.
@@ -105,13 +99,13 @@ int KeepingDisk::linkat(int from_dir, const char* from, int to_dir, const char* 
   const DiskScope below(&inner_);
   const auto id = past::find_id(from_dir, from);
   const auto entry = id ? past::Entry::at(to_dir, to) : fail(id.error());
-  if (!entry) return failed_with(entry.error());
-  if (is_kept_id(*id)) return failed_with(Error(ENOENT));  // as for any file that has lost its last link
+  if (!entry) return with_errno(entry.error());
+  if (is_kept_id(*id)) return with_errno(Error(ENOENT));  // as for any file that has lost its last link
   Keeper keeper(*past_, {entry->parent, *id});
   const auto state = keeper.keep_state(RecordKey::file(*id), from_dir, from);
   auto kept = or_give_up(state.and_then([&](auto) { return keeper.keep_name(*entry); }));
   if (kept && !id->is_none()) kept = past_->records.before_name_change();
-  return kept ? inner_.linkat(from_dir, from, to_dir, to, flags) : failed_with(kept.error());
+  return kept ? inner_.linkat(from_dir, from, to_dir, to, flags) : with_errno(kept.error());
 }
 
 // Makes the call that takes the entry from its inode. `is_unlink`: it does nothing else.
@@ -143,7 +137,7 @@ Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const
   // The snapshots read the file in transit until finish_removals() succeeds.
   if (buried || !past::is_lasting(buried.error(), past_->dot)) return done;
   return or_give_up(buried).and_then([&] {
-    inner_.unlinkat(past_->dot, transit.c_str(), 0);  // or else the next start does
+    remove_leftover(past_->dot, transit.c_str());  // or else the next start does
     return done;
   });
 }
@@ -153,7 +147,7 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
   const auto entry = past::Entry::at(dir, path);
-  if (!entry) return failed_with(entry.error());
+  if (!entry) return with_errno(entry.error());
   const bool is_own = entry->parent.is_none() && entry->inode().is_none();
   if (is_own || ((flags & AT_REMOVEDIR) && !entry->is_directory())) return call();
   Keeper keeper(*past_, {entry->parent, entry->inode()});
@@ -161,7 +155,7 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
     return or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
   });
   keeper.forget_if_absent(*entry);
-  return returned_for(done);
+  return as_status(done);
 }
 
 int KeepingDisk::renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) {
@@ -170,7 +164,7 @@ int KeepingDisk::renameat2(int from_dir, const char* from, int to_dir, const cha
   const DiskScope below(&inner_);
   const auto source = past::Entry::at(from_dir, from);
   const auto target = source ? past::Entry::at(to_dir, to) : source;
-  if (!target) return failed_with(target.error());
+  if (!target) return with_errno(target.error());
   Keeper keeper(*past_, {source->parent, source->inode(), target->parent, target->inode()});
   const bool replaces = flags == 0 && source->inode() != target->inode();
   const past::Entry replaced = replaces ? *target : past::Entry();
@@ -183,7 +177,7 @@ int KeepingDisk::renameat2(int from_dir, const char* from, int to_dir, const cha
     return or_give_up(kept).and_then([&] { return remove(keeper, replaced, call, false); });
   });
   keeper.forget_if_absent(done ? *source : *target);
-  return returned_for(done);
+  return as_status(done);
 }
 
 // `is_visible`: a snapshot would show the change. A file that has been removed and kept meanwhile stays as it is: the
@@ -192,13 +186,13 @@ int KeepingDisk::change_state(int at, const char* path, bool is_visible, const C
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
   const auto id = past::find_id(at, path);
-  if (!id) return failed_with(id.error());
+  if (!id) return with_errno(id.error());
   if (is_kept_id(*id)) return 0;
   if (id->is_none() || !is_visible) return call();
   const auto key = RecordKey::of_inode(*id, at, path);
-  if (!key) return failed_with(key.error());
+  if (!key) return with_errno(key.error());
   const auto kept = or_give_up(without_value(Keeper(*past_, {*id}).keep_state(*key, at, path)));
-  if (!kept) return kept.error().code == wire::kStaleHandle ? 0 : failed_with(kept.error());
+  if (!kept) return kept.error().code == wire::kStaleHandle ? 0 : with_errno(kept.error());
   return call();
 }
 
@@ -223,12 +217,12 @@ int KeepingDisk::setxattrat(int at, const char* path, const char* name, std::spa
   if (!is_keeping()) return call();
   if (std::string_view(name) != kXattrId) return change_state(at, path, is_part_of_state(name), call);
   const Id id = value.size() == sizeof(Id) ? Id::from_bytes(value.data()) : kRemovedId;
-  if (is_kept_id(id)) return failed_with(Error(EINVAL));
+  if (is_kept_id(id)) return with_errno(Error(EINVAL));
   if (past::find_id(at, path) == id) return call();
   const DiskScope below(&inner_);
   const auto key = RecordKey::of_inode(id, at, path);
   const auto kept = key ? or_give_up(Keeper(*past_, {id}).note_new(*key)) : fail(key.error());
-  return kept ? call() : failed_with(kept.error());
+  return kept ? call() : with_errno(kept.error());
 }
 
 int KeepingDisk::removexattrat(int at, const char* path, const char* name) {
@@ -289,7 +283,7 @@ Result<void> KeepingDisk::keep_data(int fd, uint64_t begin, uint64_t size, bool 
 ssize_t KeepingDisk::pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) {
   auto kept = keep_data(fd, offset, data.size(), false);
   if (kept && (flags & (RWF_SYNC | RWF_DSYNC))) kept = before_fsync();
-  return kept ? inner_.pwrite(fd, data, offset, flags) : failed_with(kept.error());
+  return kept ? inner_.pwrite(fd, data, offset, flags) : with_errno(kept.error());
 }
 
 ssize_t KeepingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
@@ -299,7 +293,7 @@ ssize_t KeepingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t
     size = std::min<size_t>(size, std::max<off_t>(source.st_size - *from_offset, 0));
   }
   const auto kept = keep_data(to, *to_offset, size, false);
-  return kept ? inner_.copy_file_range(from, from_offset, to, to_offset, size) : failed_with(kept.error());
+  return kept ? inner_.copy_file_range(from, from_offset, to, to_offset, size) : with_errno(kept.error());
 }
 
 // On a full disk, what the file has grown by since the snapshot goes first, and makes room for the copy of the rest.
@@ -315,7 +309,7 @@ int KeepingDisk::set_size(int fd, off_t size, const std::function<int(off_t)>& c
     const KeepingScope unchecked({});  // the disks report the freed room only later
     if (kept) kept = keep_data(fd, size, UINT64_MAX, true);
   }
-  return kept ? call(size) : failed_with(kept.error());
+  return kept ? call(size) : with_errno(kept.error());
 }
 
 int KeepingDisk::ftruncate(int fd, off_t size) {
@@ -328,19 +322,19 @@ int KeepingDisk::truncate(int fd, off_t size) {
 
 int KeepingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
   const auto kept = keep_data(fd, offset, mode & ~FALLOC_FL_KEEP_SIZE ? size : 0, true);
-  return kept ? inner_.fallocate(fd, mode, offset, size) : failed_with(kept.error());
+  return kept ? inner_.fallocate(fd, mode, offset, size) : with_errno(kept.error());
 }
 
 Result<void> KeepingDisk::before_fsync() { return is_keeping() ? past_->records.before_fsync() : Result<void>(); }
 
 int KeepingDisk::fsync(int fd) {
   const auto synced = before_fsync();
-  return synced ? inner_.fsync(fd) : failed_with(synced.error());
+  return synced ? inner_.fsync(fd) : with_errno(synced.error());
 }
 
 int KeepingDisk::fdatasync(int fd) {
   const auto synced = before_fsync();
-  return synced ? inner_.fdatasync(fd) : failed_with(synced.error());
+  return synced ? inner_.fdatasync(fd) : with_errno(synced.error());
 }
 
 }  // namespace voldfs::store

@@ -188,7 +188,7 @@ Result<bool> make_copy(Past& past, int source, Copy copy) {
     if (done) done = copy_bytes(source, begin, end, file.get(), buffer);
   if (done) done = result_of(disk().fsync(file.get()));
   const auto is_published = done.and_then([&] { return publish(past, copy); });
-  if (!is_published) disk().unlinkat(past.dot, path.c_str(), 0);  // or else the next start does
+  if (!is_published) remove_leftover(past.dot, path.c_str());  // or else the next start does
   return is_published;
 }
 

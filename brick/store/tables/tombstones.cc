@@ -76,8 +76,7 @@ void Tombstones::sweep() {
     struct stat stat;
     if (fstatat(folder_.fd(), path.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0) return true;
     // Links come and go with the change time. A symbolic link is an older program's: an entry of the index, moved here.
-    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) < oldest)
-      disk().unlinkat(folder_.fd(), path.c_str(), 0);
+    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) < oldest) remove_leftover(folder_.fd(), path.c_str());
     return true;
   });
   if (!swept && swept.error().code != ENOENT)

@@ -190,7 +190,7 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_FileAppearsAfterItsMoverHasE
   served.servers_key = key();
   mgmt::LeftFileSearch search;
   auto searched = search.run(served, /*slice_ms=*/0);
-  while (!searched && mgmt::LeftFileSearch::is_unfinished(searched.error())) searched = search.run(served, 0);
+  while (!searched && search.is_unfinished(served)) searched = search.run(served, 0);
   ASSERT_FALSE(searched);
   EXPECT_THAT(searched.error(), HasSubstr("still has /stray,"));
 
@@ -198,8 +198,7 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_FileAppearsAfterItsMoverHasE
   empty_brick(leaving);
   served.map = dht::read_map_file(brick(1, "vol") / ".voldfs/map.json").value();
   int slices = 1;
-  for (; !(searched = search.run(served, 0)); ++slices)
-    ASSERT_TRUE(mgmt::LeftFileSearch::is_unfinished(searched.error())) << searched.error();
+  for (; !(searched = search.run(served, 0)); ++slices) ASSERT_TRUE(search.is_unfinished(served)) << searched.error();
   EXPECT_EQ(slices, 3);  // one for each directory, and one for the end
   EXPECT_THAT(run(nodes_[0], commit), HasSubstr("Deleted snapshots: old\n"));
   EXPECT_EQ(read_text(mnt_ / "stray"), "text");

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/cluster/replicas/heal_report.h"
 #include "tools/ctl/gluster/failure.h"
 #include "tools/ctl/gluster/handlers.h"
@@ -118,11 +119,12 @@ Explained<Answer> heal_action(Context& context, const Arguments& arguments, cons
 Explained<Answer> volume_heal(Context& context, const Arguments& arguments) {
   const std::string action = fmt::format("{}", fmt::join(arguments.begin() + 1, arguments.end(), " "));
   auto answer = heal_action(context, arguments, action);
-  if (answer || context.is_misused || answer.error().ends_with("nothing to heal.")) return answer;
+  if (answer || context.is_misused) return answer;
+  const auto volume = context.volume(arguments[0]);
+  if (volume && shape_in(volume->at("map")).is_plain()) return answer;
   Answer failed = failure("volume heal", arguments, answer.error());
   if (!action.starts_with("info")) failed.exit_code = failed.xml_exit_code = kExitFailed;
-  else if (answer.error().ends_with("is not started."))
-    failed.exit_code = failed.xml_exit_code = kExitHealInfoOfStopped;
+  else if (volume && !volume->value("started", false)) failed.exit_code = failed.xml_exit_code = kExitHealInfoOfStopped;
   return failed;
 }
 

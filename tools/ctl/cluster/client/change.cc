@@ -10,8 +10,10 @@
 #include "brick/base/id.h"
 #include "brick/base/text/json_input.h"
 #include "brick/base/text/user_text.h"
+#include "mgmt/host/snapshot_needs.h"
 #include "mgmt/net/http.h"
 #include "mgmt/util/fault_point.h"
+#include "mgmt/util/refusals.h"
 #include "tools/ctl/progress.h"
 
 namespace voldfs::ctl {
@@ -46,16 +48,25 @@ class Interrupted {
   struct sigaction before_ {};
 };
 
-}  // namespace
-
-Explained<Json> change_cluster(const Place& place, const std::string& op, Json fields) {
-  const Progress progress(place.quiet(), [&] { return op + ": " + what_holds_up(place); });
-  fields["op"] = op;
-  return change_by(place, "/v1/commands", std::move(fields), kChangeTimeoutMs);
+// voldmgmt before 0.5.0 sends no code. Its sentences cannot change any more, so they stand for one.
+RefusalCause cause_in_reply(const Json& reply) {
+  if (reply.contains("code")) return {reply.value("code", ""), reply.value("snapshots", std::vector<std::string>())};
+  const std::string sentence = reply.value("error", "");
+  if (sentence.starts_with("There is no command")) return {mgmt::kUnknownCommand};
+  std::vector<std::string> snapshots = mgmt::snapshots_in_refusal(sentence);
+  return {snapshots.empty() ? "" : mgmt::kNeededBySnapshots, std::move(snapshots)};
 }
 
-Explained<Json> change_by(const Place& place, const std::string& path, Json command, int timeout_ms,
-                          const char* which) {
+}  // namespace
+
+Explained<Json> change_cluster(const Place& place, const std::string& op, Json fields, RefusalCause* cause) {
+  const Progress progress(place.quiet(), [&] { return op + ": " + what_holds_up(place); });
+  fields["op"] = op;
+  return change_by(place, "/v1/commands", std::move(fields), kChangeTimeoutMs, kRepeatToLearn, cause);
+}
+
+Explained<Json> change_by(const Place& place, const std::string& path, Json command, int timeout_ms, const char* which,
+                          RefusalCause* cause) {
   // Asked first, so that "nothing was changed" can be said for sure.
   if (!daemon_answers(place)) return explain("Nothing was changed: " + daemon_advice(place));
   if (!command.contains("id")) command["id"] = Id::random().uuid();
@@ -69,6 +80,7 @@ Explained<Json> change_by(const Place& place, const std::string& path, Json comm
     const Json json = reply ? parse_json_or_null(reply->body, kStateJson) : Json();
     if (json.is_object() && !json.value("in_doubt", false)) {
       if (json.value("ok", false)) return json;
+      if (cause != nullptr) *cause = cause_in_reply(json);
       return explain(json.value("error", "voldmgmt refused it without a reason."));
     }
     // In doubt. It may be agreed on yet, and is not done twice; but without a majority that takes until there is one.

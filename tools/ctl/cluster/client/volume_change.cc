@@ -114,7 +114,7 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
     for (const Json& brick : instances_between(reading->state["volumes"][name].at("map"), first, last)) {
       const status::Brick& live = reading->live(brick);
       const bool unsure = *live.unsure, answers = !unsure && live.online;
-      const bool is_down = !unsure && !answers;
+      const bool is_down = !unsure && !answers && !*live.write_protected;  // Only then can its disk be unmounted.
       if (online ? answers : is_down) {
         ++settled;
         continue;
@@ -150,10 +150,13 @@ void add_pending(Report& report, const Json& pending, const std::string& heading
   }
 }
 
-Explained<Json> change_volume(const Place& place, const char* op, const std::string& name, mgmt::Request request) {
+Explained<Json> change_volume(const Place& place, const char* op, const std::string& name, mgmt::Request request,
+                              RefusalCause* cause) {
   request.volume = name;
-  auto result = change_cluster(place, op, status::written(request));
-  if (result || !result.error().starts_with("There is no command")) return result;
+  RefusalCause found;
+  auto result = change_cluster(place, op, status::written(request), &found);
+  if (cause != nullptr) *cause = found;
+  if (found.code != mgmt::kUnknownCommand) return result;
   return explain("Nothing was changed: voldmgmt is older than this voldctl. Update it on all peers first.");
 }
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "mgmt/state/commands.h"
-#include "tools/ctl/cluster/client/state_source.h"
+#include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/verb.h"
 
 // The steps that the verbs of `voldctl volume` share.
@@ -28,7 +28,8 @@ void add_note(Report& report, const std::string& sentence);
 
 using mgmt::kRequestOp;
 // Gives the command with this kRequestOp, which an older voldmgmt may not know.
-Explained<Json> change_volume(const Place& place, const char* op, const std::string& name, mgmt::Request request);
+Explained<Json> change_volume(const Place& place, const char* op, const std::string& name, mgmt::Request request,
+                              RefusalCause* cause = nullptr);
 // "volume start: vol: success", or why not. The result's "notes" become the note.
 Explained<Report> changed(const std::string& verb, const std::string& name, const Explained<Json>& result,
                           const std::string& more = "");

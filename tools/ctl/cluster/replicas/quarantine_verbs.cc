@@ -52,6 +52,7 @@ std::string quarantine_entry_text(const status::QuarantineEntry& entry) {
   const std::string size = bytes_text(entry.bytes);
   const std::string kept = entry.content == status::EntryContent::kWhole    ? "the whole file, " + size
                            : entry.content == status::EntryContent::kRanges ? "the replaced ranges, " + size
+                           : entry.content == status::EntryContent::kTree   ? "a directory with all that is in it"
                                                                             : "nothing";
   return fmt::format(
       "  {}  {} UTC  {}\n    {} Kept: {}.{}\n", mgmt::printable(entry.id), time_text(entry.time),
@@ -100,7 +101,10 @@ Explained<Report> restore_entry(const ReplicaQuarantine& holder, const status::Q
     return explain("Nothing was changed: the copy is on " + holder.replica.node + ". Run this command there, as root.");
   if (content == status::EntryContent::kRanges && !std::filesystem::exists(to, error))
     return explain("Nothing was changed: only the replaced ranges are kept. Name the present file, or a copy of it.");
-  if (const auto restored = restore_kept_copy(copy, to, content == status::EntryContent::kWhole); !restored) {
+  const auto restored = content == status::EntryContent::kTree
+                            ? restore_kept_tree(copy, to)
+                            : restore_kept_copy(copy, to, content == status::EntryContent::kWhole);
+  if (!restored) {
     return explain(fmt::format("Cannot write {}: {}. The entry stays, so you can try again.", quote_for_message(to),
                                std::generic_category().message(restored.error().code)));
   }

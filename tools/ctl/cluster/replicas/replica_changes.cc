@@ -124,6 +124,8 @@ Explained<Report> stop_replica(const Place& place, const std::string& name, cons
                                const status::Brick& live = reading.live(replica);
                                if (is_named(replica, text) && (live.online || *live.unsure))
                                  left.add(replica, "it may still run");
+                               else if (is_named(replica, text) && *live.write_protected)
+                                 left.add(replica, "it is still write-protected; unmount its directory");
                              }
                            });
 }

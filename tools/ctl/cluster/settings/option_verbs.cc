@@ -12,6 +12,7 @@
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/state/option_input.h"
 #include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/cluster/settings/enforcement.h"
 #include "tools/ctl/cluster/settings/quota_options.h"
 #include "tools/ctl/cluster/status/volume_text.h"
@@ -46,6 +47,10 @@ bool concerns_access(const std::string& typed_key) {
   const std::string key = mgmt::resolve_option_key(typed_key).value_or("");
   const mgmt::OptionAlias* alias = mgmt::find_alias(key);
   return mgmt::is_access_option(alias ? alias->option : key);
+}
+
+bool is_write_protect(const std::string& typed_key) {
+  return mgmt::resolve_option_key(typed_key).value_or("") == kWriteProtectOption.key;
 }
 
 bool requires_encryption(const OptionValues& options) {
@@ -86,6 +91,18 @@ void await_access_options(const Place& place, const std::string& name, Report& r
                                  writable));
 }
 
+// A brick that cannot be protected is no failure of the command: it serves as before.
+void await_write_protection(const Place& place, const std::string& name, Report& report) {
+  const status::Bricks bricks = await_enforcement(place, name, has_newest_map, report);
+  const auto reading = read_cluster(place, false, name);
+  if (!reading || !reading->state.at("volumes").contains(name)) return;
+  const Json& map = reading->state.at("volumes").at(name).at("map");
+  for (const Json& brick : instances_in(map)) {
+    if (const std::string why = missing_protection_text(map, live_in(bricks, brick)); !why.empty())
+      add_note(report, host_and_path(brick) + ": " + why);
+  }
+}
+
 // voldmgmt takes the option of the soft limit only with the value that the quotas have.
 Explained<Json> set_with_soft_limit(const Place& place, const std::string& name, const OptionValues& options) {
   const auto set = [&] { return change_cluster(place, mgmt::VolumeSet{name, options}); };
@@ -115,6 +132,8 @@ Explained<Report> set_options(const Place& place, const VerbLine& line) {
   auto report = changed("set", name, set_with_soft_limit(place, name, options));
   if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
     await_access_options(place, name, *report);
+  if (report && std::ranges::any_of(options, [](const auto& option) { return is_write_protect(option.first); }))
+    await_write_protection(place, name, *report);
   return report;
 }
 
@@ -136,6 +155,8 @@ Explained<Report> reset_options(const Place& place, const VerbLine& line) {
     }
   }
   if (report && changes_access) await_access_options(place, name, *report);
+  if (report && (all.contains(kWriteProtectOption.key) || std::ranges::any_of(keys, is_write_protect)))
+    await_write_protection(place, name, *report);
   return report;
 }
 
@@ -146,7 +167,8 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
   const OptionValues stored = stored_options(reading, name);
   const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain("volume get: " + volumes.error());
-  const OptionValues in_force = options_with_quotas(volumes->at(name).at("map"));
+  OptionValues in_force = options_with_quotas(volumes->at(name).at("map"));
+  in_force[kWriteProtectOption.key] = wants_write_protection(volumes->at(name).at("map")) ? "on" : "off";
   OptionValues shown;
   if (line.has("all") || ascii_lower(key) == "all") {
     shown = stored;

@@ -6,6 +6,7 @@
 #include <cstdio>
 
 #include "mgmt/host/access_status.h"
+#include "mgmt/host/task_status.h"
 #include "mgmt/state/options.h"
 #include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/table.h"
@@ -48,6 +49,7 @@ std::string brick_detail(const Json& brick, const status::Brick& live, const std
   text += field("Online", online_word(live));
   text += field("Pid", pid_of(live));
   if (!role.empty()) text += field("Role", role);
+  if (live.online) text += field("Write Protection", *live.write_protected ? "on" : "off");
   if (live.since.has_value()) text += field("Up Since", time_text(*live.since) + " UTC");
   if (live.total_bytes.has_value()) {
     text += field("Disk Space Free", bytes_text(*live.free_bytes));
@@ -74,6 +76,18 @@ std::string ignored_rules_text(const Json& volume, const status::Brick& live) {
 }
 
 }  // namespace
+
+bool wants_write_protection(const Json& map) {
+  const Id volume = Id::parse(map.at("volume").at("id").get<std::string>()).value_or(Id{});
+  return voldfs::wants_write_protection(volume, map.value("options", OptionValues()));
+}
+
+std::string missing_protection_text(const Json& map, const status::Brick& live) {
+  if (!live.online || *live.write_protected || !wants_write_protection(map)) return "";
+  if (!live.write_protected.has_value()) return "It is not write-protected, because it runs an older voldbrick.";
+  if (!live.write_protection_error.has_value()) return "";  // It has not got the option yet.
+  return "It is not write-protected, because " + mgmt::printable(*live.write_protection_error) + ".";
+}
 
 std::string volume_info_text(const std::string& name, const Json& volume) {
   const Json& map = volume.at("map");
@@ -114,6 +128,8 @@ std::string volume_status_text(const std::string& name, const Json& volume, cons
                      : brick_row(instance, live, role, name_column);
       if (live.trouble.has_value()) text += "  ! " + *live.trouble + "\n";
       text += ignored_rules_text(volume, live);
+      if (const std::string why = missing_protection_text(volume.at("map"), live); !why.empty())
+        text += "  ! " + why + "\n";
     }
   }
   if (!detail) text += " \n" + volume_tasks_text(name, task);

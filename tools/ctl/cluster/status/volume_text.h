@@ -7,6 +7,11 @@
 // What voldctl prints of volumes, in the columns of `gluster`.
 namespace voldfs::ctl {
 
+// The value of brick.write-protect that is in effect.
+bool wants_write_protection(const Json& map);
+// A sentence if the brick runs without the write protection that its volume asks for. Otherwise it is empty.
+std::string missing_protection_text(const Json& map, const status::Brick& live);
+
 std::string volume_info_text(const std::string& name, const Json& volume);
 // `bricks`: what is known of each now, by its id.
 // `task`: from task_summary_text(); empty if there is none.

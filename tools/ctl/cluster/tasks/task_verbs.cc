@@ -8,9 +8,8 @@
 
 #include "brick/base/text/user_text.h"
 #include "dht/snapshot/control.h"
-#include "mgmt/host/left_files.h"
 #include "mgmt/host/older_programs.h"
-#include "mgmt/host/snapshot_needs.h"
+#include "mgmt/util/refusals.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/cluster/client/volume_secrets.h"
@@ -67,8 +66,8 @@ struct TaskVerb {
     if (!volumes) return failed(volumes.error());
     return LiveVolume{std::move(volumes->at(name)), reading->status->bricks, std::move(report)};
   }
-  Explained<Report> change(const char* op, mgmt::Request fields) const {
-    return changed(title, name, change_volume(place, op, name, std::move(fields)));
+  Explained<Report> change(const char* op, mgmt::Request fields, RefusalCause* cause = nullptr) const {
+    return changed(title, name, change_volume(place, op, name, std::move(fields), cause));
   }
 };
 
@@ -172,18 +171,21 @@ Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool
   }
 }
 
-Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks) {
-  const auto commit = [&] { return verb.change(kRequestOp<mgmt::RemoveBrickCommit>, {.bricks = bricks}); };
+Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks,
+                                 Arguments* needing_snapshots = nullptr) {
+  RefusalCause cause;
+  const auto commit = [&] { return verb.change(kRequestOp<mgmt::RemoveBrickCommit>, {.bricks = bricks}, &cause); };
   auto report = commit();
-  while (!report && mgmt::LeftFileSearch::is_unfinished(report.error())) report = commit();
+  while (cause.code == mgmt::kSearchUnfinished) report = commit();
+  if (needing_snapshots != nullptr) *needing_snapshots = cause.snapshots;
   if (report) report->text += "Nothing was erased. The removed directories hold no files of the volume any more.\n";
   return report;
 }
 
 // Deletes the snapshots that need the bricks, if nothing else is in the way of the commit.
 Explained<Report> commit_despite_snapshots(const TaskVerb& verb, const Arguments& bricks) {
-  auto report = commit_removal(verb, bricks);
-  const Arguments doomed = report ? Arguments() : mgmt::snapshots_in_refusal(report.error());
+  Arguments doomed;
+  auto report = commit_removal(verb, bricks, &doomed);
   if (doomed.empty()) return report;
   const auto opened = read_volume_with_secrets(verb.place, verb.name).and_then([](const auto& volume) {
     return open_as_server(*volume);

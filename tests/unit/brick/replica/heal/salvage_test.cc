@@ -313,15 +313,43 @@ TEST_F(HealSalvage, PreallocatedMeanwhile_IsPreallocatedOnTheTarget) {
   EXPECT_GE(status.st_blocks * S_BLKSIZE, 8 * kMiB);
 }
 
-TEST_F(HealSalvage, Expiry_TakesOnlyOldUndisputedEntries) {
+TEST_F(HealSalvage, UnexplainedCopies_GoOnlyForSpace_AndLeaveAWarning) {
   Quarantine& quarantine = target.quarantine();
-  QuarantineEntry old{.time = 1}, recent, disputed{.is_disputed = true, .time = 1, .is_open = true};
-  for (QuarantineEntry* entry : {&old, &recent, &disputed}) ASSERT_TRUE(quarantine.save(*entry));
-  quarantine.expire();
+  QuarantineEntry old{.path = "/old", .time = 1}, disputed{.is_disputed = true, .time = 1, .is_open = true};
+  for (QuarantineEntry* entry : {&old, &disputed}) ASSERT_TRUE(quarantine.save(*entry));
+  quarantine.trim();
+  EXPECT_EQ(quarantine.summary().unexplained.entries, 1);
+  EXPECT_FALSE(quarantine.summary().dropped);
+
+  QuarantineEntry large{.bytes = quarantine.summary().limit_bytes};
+  ASSERT_TRUE(quarantine.save(large));
+  quarantine.trim();
   EXPECT_EQ(errno_of(quarantine.discard(old.id)), ENOENT);
   EXPECT_EQ(errno_of(quarantine.discard(disputed.id)), EBUSY);
   EXPECT_EQ(errno_of(quarantine.discard("../replica/journal")), ENOENT);
-  EXPECT_EQ(errno_of(quarantine.discard(recent.id)), 0);
+  target.restart();
+  const auto warning = target.quarantine().summary().dropped;
+  ASSERT_TRUE(warning);
+  EXPECT_EQ(warning->path, "/old");
+  ASSERT_TRUE(target.quarantine().discard(warning->id));
+  EXPECT_FALSE(target.quarantine().summary().dropped);
+}
+
+TEST_F(HealSalvage, LastCopy_IsKnownByItsFlag_OrByTheSentenceOfAnOlderRelease) {
+  ASSERT_TRUE(target.quarantine().open_folder());
+  const auto store = [&](const std::string& id, const std::string& fields) {
+    target.overwrite(".voldfs/quarantine/" + id, 0, "content");
+    target.overwrite(
+        ".voldfs/quarantine/" + id + ".json", 0,
+        R"({"path":"/a","time":1,"key":[1,1],"name":"","open":false,"mark":2,"whole":true,)" + fields + "}");
+  };
+  store("disputed-1", R"("reason":"It lost. What is kept may be the only sound copy.")");
+  store("disputed-2", R"("reason":"It lost.")");
+  store("disputed-3", R"("reason":"Other words.","last_copy":true)");
+  target.restart();
+  std::vector<bool> flags;
+  for (const QuarantineEntry& entry : target.quarantine().list("", 10)) flags.push_back(entry.may_be_last_copy());
+  EXPECT_THAT(flags, testing::ElementsAre(true, false, true));
 }
 
 TEST_F(HealSalvage, TornDescription_KeepsTheEntryAndItsKind) {

@@ -1,7 +1,10 @@
+#include "brick/replica/verify/judgement.h"
+
 #include <gtest/gtest.h>
 
+#include <set>
+
 #include "brick/replica/tree/digest_table.h"
-#include "brick/replica/verify/repair_plan.h"
 
 namespace voldfs::replica {
 namespace {
@@ -22,7 +25,6 @@ class Judgement : public testing::Test {
     return judge(difference, std::span(voters).first(copies), source);
   }
   Evidence copy_of(size_t replica) const { return {.origin = DigestTable::origin_of(voters[replica])}; }
-  static Judged judged(const Marks& each) { return {{{1, 1}, {}, std::vector<Evidence>(each.size())}, each}; }
 
   const std::vector<Id> voters{Id::random(), Id::random(), Id::random(), Id::random()};
 };
@@ -53,17 +55,66 @@ TEST_F(Judgement, EveryCopyIsWrongSomewhere_NoneIsWithheld) {
   EXPECT_EQ(marks({{kOther, kOne, kOne}, {kOne, kOther, kOne}, {kOne, kOne, kOther}}), Marks(3, kTied));
 }
 
-TEST_F(Judgement, Repair_MovesTheRoleOnlyWhereThatGains) {
-  using enum RepairStep::Action;
-  std::vector all{judged({kWithheld, kNone})};
-  EXPECT_EQ(plan_repair(all, 2, false), (RepairStep{kHandOver, 1}));
-  all.push_back(judged({kNone, kWithheld}));
-  EXPECT_EQ(plan_repair(all, 2, false), std::nullopt);
-  EXPECT_EQ(plan_repair(all, 2, true), (RepairStep{kHeal, 1}));
-  all[1].difference.evidence[1].needs_fsck = true;
-  EXPECT_EQ(plan_repair(all, 2, true), (RepairStep{kHandOver, 1}));
-  all[0].difference.evidence[0].needs_fsck = true;
-  EXPECT_EQ(plan_repair(all, 2, true), std::nullopt);
+TEST_F(Judgement, SameChangeOnTwoBricks_LosesToTheUntouchedCopy) {
+  constexpr Reading kTouched{.digest = 11, .doubt = Doubt::kAll};
+  EXPECT_EQ(marks({{kTouched, kTouched, kOne}}), (Marks{kWithheld, kWithheld, kNone}));
+}
+
+// The table of docs/design/damage.md, for the copies that have `digest`. A greater result is better.
+std::vector<int> rank(const Difference& difference, uint64_t digest, bool is_first_chosen) {
+  const std::vector<Reading>& readings = difference.mismatches.front().readings;
+  const auto count = [&](const auto& is_such) {
+    int found = 0;
+    for (size_t i = 0; i < readings.size(); ++i)
+      found += readings[i].digest == digest && is_such(readings[i], difference.evidence[i]) ? 1 : 0;
+    return found;
+  };
+  const int copies = count([](auto&, auto&) { return true; });
+  const int marked = count([](auto&, auto& known) { return known.mark != Mark::kNone; });
+  const int refuted = count([](auto&, auto& known) { return known.standing == Standing::kRefuted; });
+  const int confirmed = count([](auto&, auto& known) { return known.standing == Standing::kConfirmed; });
+  const int touched = count([](auto& reading, auto&) { return reading.doubt != Doubt::kNone; });
+  const int echoes = readings[0].digest == digest ? count([](auto&, auto& known) { return known.origin != 0; }) : 0;
+  return {marked < copies && (confirmed > 0 || refuted == 0), touched<copies, copies - echoes, confirmed> 0,
+          touched == 0, count([](auto& reading, auto&) { return reading.weight > 0; }) > 0,
+          is_first_chosen && readings[0].digest == digest};
+}
+
+TEST_F(Judgement, EveryStateOfThreeCopies_HasTheDocumentedWinner_AndNeedsEveryCriterion) {
+  std::set<Criterion> needless;
+  for (int each = 0; each < static_cast<int>(Criterion::kCount); ++each) needless.insert(static_cast<Criterion>(each));
+  constexpr int kStatesOfCopy = 3 * 2 * 3 * 2;
+  for (int state = 0; state < kStatesOfCopy * kStatesOfCopy * kStatesOfCopy * 8; ++state) {
+    int rest = state;
+    const auto draw = [&](int choices) { return std::exchange(rest, rest / choices) % choices; };
+    const bool is_directory = draw(2) == 1, is_first_chosen = draw(2) == 1;
+    Difference difference{{1, 1}, {{{is_directory ? Item::Kind::kEntry : Item::Kind::kData, {1, 1}}, {}}}};
+    std::vector<Reading>& readings = difference.mismatches.front().readings;
+    for (int copy = 0; copy < 3; ++copy) {
+      Reading& reading = readings.emplace_back(std::array{kOne, kOther, kBad}.at(draw(3)));
+      reading.weight = is_directory && reading.digest == kOther.digest ? 2 : 0;
+      reading.doubt = draw(2) == 1 ? Doubt::kAll : Doubt::kNone;
+      difference.evidence.push_back({.standing = static_cast<Standing>(draw(3)), .mark = draw(2) ? kDamaged : kNone});
+    }
+    if (draw(2) == 1) difference.evidence[1].origin = copy_of(0).origin;
+    if (std::ranges::count(readings, kOne.digest, &Reading::digest) == 0) continue;
+    if (std::ranges::count(readings, kOther.digest, &Reading::digest) == 0) continue;
+
+    const auto one = rank(difference, kOne.digest, is_first_chosen);
+    const auto other = rank(difference, kOther.digest, is_first_chosen);
+    const auto is_right = [&](Criterion ignored) {
+      const Marks got = judge(difference, std::span(voters).first(3), is_first_chosen ? voters[0] : Id{}, ignored);
+      for (size_t i = 0; i < got.size(); ++i) {
+        const bool is_best = readings[i].digest == (one > other ? kOne : kOther).digest;
+        const Mark of_readable = one == other ? kTied : is_best ? kNone : is_directory ? kDamaged : kWithheld;
+        if (got[i] != (readings[i].is_readable() ? of_readable : kDamaged)) return false;
+      }
+      return true;
+    };
+    ASSERT_TRUE(is_right(Criterion::kCount)) << "state " << state;
+    std::erase_if(needless, [&](Criterion ignored) { return !is_right(ignored); });
+  }
+  EXPECT_EQ(needless, std::set<Criterion>());
 }
 
 }  // namespace

@@ -1,3 +1,4 @@
+#include "brick/store/disk/plain_disk.h"
 #include "brick/store/past/keeping_disk.h"
 
 #include <fmt/format.h>
@@ -24,41 +25,41 @@ namespace voldfs::store::past {
 namespace {
 
 // Changes nothing any more after so many calls, like the disk of a process that was killed. It never syncs.
-class MortalDisk : public Disk {
+class MortalDisk : public PlainDisk {
  public:
   int64_t calls_left = INT64_MAX;
   bool has_room_for_folders = true;
 
   int openat(int dir, const char* path, int flags, mode_t mode) override {
-    return lives() ? Disk::openat(dir, path, flags, mode) : -1;
+    return lives() ? PlainDisk::openat(dir, path, flags, mode) : -1;
   }
   int mkdirat(int dir, const char* path, mode_t mode) override {
-    if (has_room_for_folders) return lives() ? Disk::mkdirat(dir, path, mode) : -1;
+    if (has_room_for_folders) return lives() ? PlainDisk::mkdirat(dir, path, mode) : -1;
     errno = ::faccessat(dir, path, F_OK, 0) == 0 ? EEXIST : ENOSPC;
     return -1;
   }
   int symlinkat(const char* target, int dir, const char* path) override {
-    return lives() ? Disk::symlinkat(target, dir, path) : -1;
+    return lives() ? PlainDisk::symlinkat(target, dir, path) : -1;
   }
   int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags) override {
-    return lives() ? Disk::linkat(from_dir, from, to_dir, to, flags) : -1;
+    return lives() ? PlainDisk::linkat(from_dir, from, to_dir, to, flags) : -1;
   }
   int unlinkat(int dir, const char* path, int flags) override {
-    return lives() ? Disk::unlinkat(dir, path, flags) : -1;
+    return lives() ? PlainDisk::unlinkat(dir, path, flags) : -1;
   }
   int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) override {
-    return lives() ? Disk::renameat2(from_dir, from, to_dir, to, flags) : -1;
+    return lives() ? PlainDisk::renameat2(from_dir, from, to_dir, to, flags) : -1;
   }
-  int fchmod(int fd, mode_t mode) override { return lives() ? Disk::fchmod(fd, mode) : -1; }
+  int fchmod(int fd, mode_t mode) override { return lives() ? PlainDisk::fchmod(fd, mode) : -1; }
   int setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags) override {
-    return lives() ? Disk::setxattrat(at, path, name, value, flags) : -1;
+    return lives() ? PlainDisk::setxattrat(at, path, name, value, flags) : -1;
   }
   ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) override {
-    return lives() ? Disk::pwrite(fd, data, offset, flags) : -1;
+    return lives() ? PlainDisk::pwrite(fd, data, offset, flags) : -1;
   }
-  int ftruncate(int fd, off_t size) override { return lives() ? Disk::ftruncate(fd, size) : -1; }
+  int ftruncate(int fd, off_t size) override { return lives() ? PlainDisk::ftruncate(fd, size) : -1; }
   int fallocate(int fd, int mode, off_t offset, off_t size) override {
-    return lives() ? Disk::fallocate(fd, mode, offset, size) : -1;
+    return lives() ? PlainDisk::fallocate(fd, mode, offset, size) : -1;
   }
   int fsync(int /*fd*/) override { return lives() ? 0 : -1; }
   int fdatasync(int /*fd*/) override { return lives() ? 0 : -1; }

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "brick/store/disk/xattr.h"
+#include "brick/store/disk/plain_disk.h"
 #include "brick/store/past/keeping_disk.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/record_index.h"
@@ -23,7 +24,7 @@ namespace voldfs::store::past {
 namespace {
 
 // A reader has each folder vouched for before it looks into it, so that count stands for its cost. It never syncs.
-class FolderCountingDisk : public Disk {
+class FolderCountingDisk : public PlainDisk {
  public:
   Result<void> vouch(int /*at*/, const char* path, const timespec* /*ctime*/) override {
     folders += std::string_view(path).starts_with(kFolder) ? 1 : 0;

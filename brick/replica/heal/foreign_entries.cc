@@ -1,0 +1,53 @@
+#include "brick/replica/heal/foreign_entries.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include "brick/base/disk/listing.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/heal/tree_reading.h"
+#include "brick/replica/tree/ctime_table.h"
+#include "brick/base/system_call.h"
+#include "brick/store/disk/credentials.h"
+
+namespace voldfs::replica {
+
+void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, const InodeKey& key,
+                                bool is_past_first_heal) {
+  const store::RootScope root;
+  if (tree.ctimes().doubt_of(dir, key) <= Doubt::kUnconfirmed) return;
+  const auto is_foreign = [&](const char* name, int inode) {
+    // The replica's own new entry lacks a key only while the change of its directory is in flight.
+    if (tree.key_of(inode) != fail(ENODATA) || tree.in_flight().contains(key) || tree.key_of(inode) != fail(ENODATA))
+      return false;
+    // A heal moves files of the volume out of a new directory again, and so need not copy them.
+    bool holds_own = false;
+    static_cast<void>(each_entry(
+        inode, ".", [&](const dirent& each) { return !(holds_own = tree.key_at(inode, each.d_name).has_value()); }));
+    return !holds_own && (is_past_first_heal || tree.has_appeared(dir, key, name));
+  };
+  size_t count = 0;
+  unique_fd rest;  // one entry for all but the first few, so that they do not fill the quarantine
+  const auto make_rest = [&](int folder, const char* id) {
+    rest.reset(::mkdirat(folder, id, 0700) == 0 ? ::openat(folder, id, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
+    return rest ? Result<void>() : fail_errno();
+  };
+  const auto moved = each_tree_name(dir, key, {}, [&](const char* name) -> Result<void> {
+    const unique_fd inode(tree.key_at(dir, name) ? -1 : ::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    if (!inode || !is_foreign(name, inode.get())) return {};
+    const auto move = [&](int to_dir, const char* to) {
+      return while_unprotected(inode.get(), [&] { return call_result(::renameat(dir, name, to_dir, to)); });
+    };
+    const bool is_alone = ++count <= kForeignEntriesMax;
+    auto done = is_alone ? quarantine.keep_foreign(path_below(path_of(tree, key), name), move)
+                : rest   ? Result<void>()
+                         : quarantine.keep_foreign(path_of(tree, key), make_rest);
+    if (done && !is_alone) done = move(rest.get(), name);
+    return done == fail(ENOENT) ? Result<void>() : done;  // Its owner, or another thread, has been faster.
+  });
+  if (!moved) spdlog::warn("foreign_entries_stay path={:?} error={}", path_of(tree, key), moved.error().code);
+}
+
+}  // namespace voldfs::replica
