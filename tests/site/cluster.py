@@ -6,6 +6,7 @@ import signal
 import subprocess
 import threading
 import time
+import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from state import Site
 
 VOLUME = "vol"
+WRITE_PROTECT = "brick.write-protect"
 DONE = (0, 3)
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
 POLL_MAX_S = 2
@@ -107,6 +109,12 @@ class Cluster:
         return self.map.get("options", {})
 
     @property
+    def wants_protection(self) -> bool:
+        """A volume that the previous release has made has an id of version 4, and is unprotected by default."""
+        is_new = not self.site.shape.old or uuid.UUID(self.map["volume"]["id"]).version != 4
+        return self.options.get(WRITE_PROTECT, "on" if is_new else "off") == "on"
+
+    @property
     def has_quotas(self) -> bool:
         return self.map.get("quotas", {}).get("enabled", False)
 
@@ -157,6 +165,11 @@ class Cluster:
     @property
     def sets(self) -> list[dict]:
         return self.seen["heal"].get("sets", [])
+
+    def quarantines(self) -> dict[str, dict]:
+        """Returns the summary of each replica that has answered, by its brick."""
+        return {replica["brick"]: replica["quarantine"] for each in self.sets for replica in each["replicas"]
+                if replica.get("quarantine")}
 
     def is_healthy(self) -> bool:
         return all(each["state"] == "healthy" and not any(replica["leaving"] for replica in each["replicas"])

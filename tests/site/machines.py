@@ -77,8 +77,9 @@ class Disk:
             os.close(loop)
             os.close(image)
 
-    def unmount(self) -> None:
-        eventually(lambda: self.machine.run("umount", self.directory))
+    def unmount(self, with_protection: bool = False) -> None:
+        """Without `with_protection`, it fails if the brick has left its write protection behind."""
+        eventually(lambda: self.machine.run("umount", *["--recursive"] * with_protection, self.directory))
         if self.drive:
             self.drive.remove()
 
@@ -96,6 +97,17 @@ class Disk:
         self.image = os.memfd_create("disk", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC)
         self.format()
         self.mount()
+
+    def is_protected(self) -> bool:
+        """Whether other programs see the brick's directory read-only."""
+        with suppress(FileNotFoundError):
+            return bool(os.statvfs(self.path / "brick").f_flag & os.ST_RDONLY)
+        return False
+
+    def unprotect(self) -> None:
+        """Lifts the write protection that a killed brick has left."""
+        if self.is_protected():
+            run(*self.machine.program("voldbrick"), "--unprotect", f"--path={self.directory}/brick")
 
     def brick_pid(self) -> int | None:
         """Returns None if no process serves the brick."""
@@ -248,13 +260,14 @@ class Machine:
         end_processes(self.processes(), signal.SIGKILL)
         if self.is_mounted:  # The kernel keeps the files that a dead mount had open by passthrough.
             self.run("umount", "--lazy", MOUNT_POINT)
-        self.switch_off()
+        self.switch_off(is_orderly=False)
 
-    def switch_off(self) -> None:
+    def switch_off(self, is_orderly: bool = True) -> None:
+        """A power cut ends all mounts. In an orderly shutdown, each brick must have lifted its write protection."""
         self.is_on = self.is_mounted = False
         if remaining := self.processes():
             raise Failed(f"{self} still runs the processes {remaining}")
         for disk in self.disks:
-            disk.unmount()
+            disk.unmount(with_protection=not is_orderly)
         self.init.kill()
         self.init.wait()

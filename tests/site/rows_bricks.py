@@ -210,6 +210,7 @@ def lose_two_disks(site: Site, chance: random.Random) -> None:
             disk.machine.stop_management(signal.SIGTERM)
         site.kill_bricks(lost)
         for disk in lost:
+            disk.unprotect()
             disk.replace()
             disk.machine.start_management()
         site.cluster.await_management(site.servers)

@@ -6,11 +6,12 @@ within its own action, and calls may wait for that."""
 import random
 import signal
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 
 from benchmark.disk import end_processes
 from harness.checks import run
-from machines import MIB, Machine
+from machines import MIB, Disk, Machine
 from rows_bricks import has_stopped_moving
 from state import DEAD_MOUNT_GRACE_S, Fault, Site
 from table import FAULTS, TASKS, row
@@ -141,14 +142,20 @@ def mend(site: Site, _chance: random.Random) -> None:
     site.mend()
 
 
-@row(1, ["brick start"], unless=FAULTS)
-def kill_brick(site: Site, chance: random.Random) -> None:
-    """voldmgmt starts it again. Without voldmgmt, the administrator does."""
-    disk = chance.choice(site.cluster.disks())
+@contextmanager
+def killed(site: Site, disk: Disk) -> Iterator[None]:
+    """Kills a brick. voldmgmt starts it again at any time. Without voldmgmt, the administrator does after the block."""
     with site.outage(unless=is_tolerated(site)):
         site.kill_bricks([disk])
+        yield
         if not disk.machine.daemon:
             run(*disk.machine.voldctl("brick", "start", f"{disk.directory}/brick"))
+
+
+@row(1, ["brick start"], unless=FAULTS)
+def kill_brick(site: Site, chance: random.Random) -> None:
+    with killed(site, chance.choice(site.cluster.disks())):
+        pass
 
 
 @row(0.5)

@@ -4,7 +4,7 @@ import random
 import shutil
 import signal
 
-from cluster import POLL_S, TIGHT_BYTES, TIGHT_OBJECTS, VOLUME
+from cluster import POLL_S, TIGHT_BYTES, TIGHT_OBJECTS, VOLUME, WRITE_PROTECT
 from commands import command
 from harness.checks import eventually, expect, run
 from harness.network import ROUTER
@@ -20,15 +20,31 @@ OPTIONS = {
     "transport.encryption": ("on", "off", "required"),
     "cluster.rebal-throttle": ("lazy", "normal", "aggressive"),
     "brick.min-free": ("1", "2", "5"),
+    WRITE_PROTECT: ("on", "off"),
     "volume.dir-copies": ("1", "2"),
     "user.note": ("one", "two"),
 }
 
 
+def set_to(site: Site, chance: random.Random, key: str, value: str) -> None:
+    """The previous release does not know the write protection."""
+    volume(site, chance, "set", key, value, may_be_refused=key == WRITE_PROTECT and "old" in site.conditions)
+
+
 @row(1, ["volume set"])
 def set_option(site: Site, chance: random.Random) -> None:
     key = chance.choice(sorted(OPTIONS))
-    volume(site, chance, "set", key, chance.choice(OPTIONS[key]))
+    set_to(site, chance, key, chance.choice(OPTIONS[key]))
+
+
+@row(0.2, needs=["unprotected"])
+def protect_bricks(site: Site, chance: random.Random) -> None:
+    set_to(site, chance, WRITE_PROTECT, "on")
+
+
+@row(0.5, needs=["protected"])
+def unprotect_bricks(site: Site, chance: random.Random) -> None:
+    set_to(site, chance, WRITE_PROTECT, "off")
 
 
 @row(0.4, ["volume reset"])

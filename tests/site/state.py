@@ -67,6 +67,7 @@ class Site:
         self.held: list[Any] = []  # See rows_clients.py.
         self.locked: set[int] = set()  # the inodes of held files
         self.restored: set[int] = set()  # the inodes that restores have brought back
+        self.mistaken: set[str] = set()  # the bricks that somebody has changed by hand
         self.has_management, self.has_rotated, self.dead_mount_until = True, False, 0.0
         self.conditions: set[str] = set()
         self.may_be_refused = False  # The row that runs may be refused.

@@ -64,6 +64,10 @@ CONDITIONS = {
     "several-sets": Condition(lambda site: len(site.cluster.entries()) > 1, ("add-brick",), hindered_by=OUTAGES,
                               is_paired=False),
     "quotas": Condition(lambda site: site.cluster.has_quotas, ("quota-limit",), hindered_by=OUTAGES, is_paired=False),
+    "protected": Condition(lambda site: site.cluster.wants_protection, ("protect-bricks",), hindered_by=OUTAGES,
+                           is_paired=False),
+    "unprotected": Condition(lambda site: not site.cluster.wants_protection, ("unprotect-bricks",),
+                             ("protect-bricks",), 20, hindered_by=OUTAGES, is_paired=False),
     "replicas": Condition(lambda site: site.cluster.is_replicated, (), is_paired=False),
 }
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import rows_bricks
 import rows_clients  # noqa: F401
 import rows_faults
+import rows_mistakes  # noqa: F401
 import rows_settings  # noqa: F401
 import rows_snapshots
 from benchmark.disk import end_processes
@@ -21,7 +22,8 @@ from planner import Pair, Planner, pairs_of
 from shapes import Action, Shape, save_list
 from state import Site
 from table import ROWS, observe
-from verdicts import check_bricks, check_list, check_no_crash, check_quotas, check_tree
+from verdicts import (check_bricks, check_list, check_no_crash, check_protection, check_quarantines, check_quotas,
+                      check_tree)
 from work import ALL_STEPS, Work
 
 STEPS_BESIDE_MAX = 40
@@ -84,6 +86,8 @@ class Trial:
         self.site.cluster.look()
         self.site.note_quotas()
         check_list(self.site)
+        check_protection(self.site)
+        check_quarantines(self.site)
         observe(self.site)
 
     def perform(self, action: Action) -> None:
@@ -154,5 +158,7 @@ class Trial:
         site.cluster.ask("volume", "stop", VOLUME)
         disks = site.cluster.disks()
         eventually(lambda: expect("the running bricks", [disk.brick for disk in disks if disk.brick_pid()], []))
+        eventually(lambda: expect("check 6: the stopped bricks that are protected",
+                                  [disk.brick for disk in disks if disk.is_protected()], []))
         check_no_crash(site)
         check_bricks(site)

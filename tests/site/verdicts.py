@@ -1,4 +1,5 @@
-"""Checks 1, 2 and 5: the files, the snapshots, and the state in which the faults leave the bricks."""
+"""Checks 1, 2, 5 and 6: the files, the snapshots, the state in which the faults leave the bricks, and the guards
+against changes by hand."""
 
 import re
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from model import Tree, expect_diff, read_tree
 from quota.quota_site import SLACK, expect_between, walk
 from state import Site, Snapshot
 
+PROTECTION_S = 20  # for a brick that is starting, or whose server has just come back
 CRASH = re.compile(r"brick_died .*signal=(?!9\b|15\b)|CHECK failed|terminate called")
 
 
@@ -109,6 +111,25 @@ def check_quotas(site: Site) -> None:
     if site.cluster.has_quotas:
         with site.probes_paused():
             eventually(equal_walks, poll_s=POLL_S)
+
+
+def check_protection(site: Site) -> None:
+    """A running brick is protected just if the option says so. It gets the option from voldmgmt."""
+    def follow_option() -> None:
+        found = {disk.brick: disk.is_protected() for disk in site.cluster.disks()
+                 if disk.machine.build is site.build and disk.brick_pid()}
+        expect("check 6: whether the bricks are protected", found, dict.fromkeys(found, site.cluster.wants_protection))
+
+    if site.has_management and not site.fault:
+        eventually(follow_option, PROTECTION_S, POLL_S)
+
+
+def check_quarantines(site: Site) -> None:
+    """Status warns of each disputed entry. No fault of this test is a cause for one, except for a change by hand."""
+    for brick, held in site.cluster.quarantines().items():
+        if held["disputed"] and brick not in site.mistaken:
+            site.findings.add(f"check 6: nobody has changed {brick}, but its quarantine holds {held['newest']}")
+            site.mistaken.add(brick)  # One report is enough.
 
 
 def check_bricks(site: Site) -> None:
