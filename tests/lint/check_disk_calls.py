@@ -20,7 +20,8 @@ ALLOWED = {
     "store/store_init.cc": "futimens mkdirat unlinkat utimensat",  # before the brick is a replica
     "store/tables/damage_watch.cc": "msync",  # changed
 }
-IMPLEMENTATION = ("store/disk/disk.cc", "store/disk/disk.h", "store/past/keeping_disk.h")
+IMPLEMENTATION = ("store/disk/disk.cc", "store/disk/disk.h", "store/disk/plain_disk.cc", "store/disk/plain_disk.h",
+                  "store/past/keeping_disk.h")
 
 MUTATING = re.compile(
     r"pwrite(v2?)?|f?truncate|(posix_)?fallocate|copy_file_range|sendfile|splice|creat|rmdir|remove_all"

@@ -51,9 +51,8 @@ DEFINE_bool(first_replica, false,
             "With --init: this directory has the brick's files, and begins a new replica set. Give it only once");
 DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is not a brick");
 DEFINE_bool(unprotect, false, "Only lift the write protection that a crash has left, unless the brick runs");
-DEFINE_uint32(
-    election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
-    "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
+DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
+              "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
 DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
 DEFINE_string(log_level, voldfs::kBrickLogLevelOption.default_value,
               "Lowest level that is logged: debug, info, warn or error");
@@ -77,9 +76,7 @@ bool in_range(const char* flag, uint32_t value, uint32_t least, uint32_t most) {
 
 bool check_lease(const char* flag, uint32_t value) { return in_range(flag, value, 1'000, 600'000); }
 bool check_election(const char* flag, uint32_t value) { return in_range(flag, value, 250, 60'000); }
-bool check_min_free(const char* flag, uint32_t value) {
-  return in_range(flag, value, 0, voldfs::kMinFreeOption.range.high);
-}
+bool check_min_free(const char* flag, uint32_t value) { return in_range(flag, value, 0, voldfs::kMinFreeOption.range.high); }
 bool check_port(const char* flag, uint32_t value) { return in_range(flag, value, 0, 65'535); }
 
 bool check_log_level(const char* flag, const std::string& value) {

@@ -11,8 +11,8 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/base/disk/zfs.h"
-#include "brick/replica/heal/limits.h"
 #include "brick/base/system_call.h"
+#include "brick/replica/heal/limits.h"
 #include "brick/replica/util/checksummed_file.h"
 
 namespace voldfs::replica {

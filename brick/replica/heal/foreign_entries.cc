@@ -5,11 +5,11 @@
 #include <sys/stat.h>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/system_call.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/tree_reading.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/base/system_call.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {

@@ -12,10 +12,10 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/system_call.h"
 #include "brick/base/text/json_input.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/inode_state.h"
-#include "brick/base/system_call.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"

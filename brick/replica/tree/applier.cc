@@ -6,9 +6,9 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/sync_file_system.h"
+#include "brick/base/system_call.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
-#include "brick/base/system_call.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_notes.h"
 #include "brick/replica/util/checksummed_file.h"

@@ -13,8 +13,8 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
-#include "brick/replica/tree/inode_state.h"
 #include "brick/base/system_call.h"
+#include "brick/replica/tree/inode_state.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"

@@ -9,8 +9,8 @@
 #include <string>
 
 #include "brick/base/disk/listing.h"
-#include "brick/replica/tree/limits.h"
 #include "brick/base/system_call.h"
+#include "brick/replica/tree/limits.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"

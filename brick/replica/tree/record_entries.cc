@@ -6,8 +6,8 @@
 #include <cstdio>
 #include <cstring>
 
-#include "brick/replica/tree/item_codec.h"
 #include "brick/base/system_call.h"
+#include "brick/replica/tree/item_codec.h"
 
 namespace voldfs::replica {
 namespace {

@@ -8,10 +8,10 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "brick/base/system_call.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/record_entries.h"
 #include "brick/replica/tree/record_inodes.h"
-#include "brick/base/system_call.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {

@@ -7,10 +7,14 @@
 #include <ctime>
 #include <functional>
 #include <span>
+#include <tuple>
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/inode_key.h"
+
+// GCC 12 ignores [[nodiscard]] on a virtual call. A cast to void does not silence this attribute, but std::ignore does.
+#define MUST_USE [[gnu::warn_unused_result]]
 
 namespace voldfs::store {
 
@@ -32,52 +36,50 @@ class Disk {
   Disk& operator=(const Disk&) = delete;
 
   // For O_CREAT, O_TRUNC and O_TMPFILE. A file made with O_TMPFILE must be linked before it gets data.
-  [[nodiscard]] virtual int openat(int dir, const char* path, int flags, mode_t mode) = 0;
-  [[nodiscard]] virtual int mkdirat(int dir, const char* path, mode_t mode) = 0;
-  [[nodiscard]] virtual int mknodat(int dir, const char* path, mode_t mode, dev_t device) = 0;
-  [[nodiscard]] virtual int symlinkat(const char* target, int dir, const char* path) = 0;
-  [[nodiscard]] virtual int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags) = 0;
-  [[nodiscard]] virtual int unlinkat(int dir, const char* path, int flags) = 0;
-  [[nodiscard]] virtual int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) = 0;
-  [[nodiscard]] int renameat(int from_dir, const char* from, int to_dir, const char* to) {
+  MUST_USE virtual int openat(int dir, const char* path, int flags, mode_t mode) = 0;
+  MUST_USE virtual int mkdirat(int dir, const char* path, mode_t mode) = 0;
+  MUST_USE virtual int mknodat(int dir, const char* path, mode_t mode, dev_t device) = 0;
+  MUST_USE virtual int symlinkat(const char* target, int dir, const char* path) = 0;
+  MUST_USE virtual int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags) = 0;
+  MUST_USE virtual int unlinkat(int dir, const char* path, int flags) = 0;
+  MUST_USE virtual int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) = 0;
+  MUST_USE int renameat(int from_dir, const char* from, int to_dir, const char* to) {
     return renameat2(from_dir, from, to_dir, to, 0);
   }
 
   // In this group an empty path means `at` itself. All but set_flags() take an O_PATH descriptor too.
-  [[nodiscard]] virtual int fchownat(int at, const char* path, uid_t uid, gid_t gid) = 0;
-  [[nodiscard]] virtual int fchmod(int fd, mode_t mode) = 0;
-  [[nodiscard]] virtual int utimensat(int at, const char* path, const timespec* times) = 0;
-  [[nodiscard]] virtual int setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value,
-                                       int flags) = 0;
-  [[nodiscard]] virtual int removexattrat(int at, const char* path, const char* name) = 0;
-  [[nodiscard]] virtual int set_flags(int fd, int flags) = 0;  // FS_IOC_SETFLAGS
-  [[nodiscard]] int fchown(int fd, uid_t uid, gid_t gid) { return fchownat(fd, "", uid, gid); }
-  [[nodiscard]] int futimens(int fd, const timespec* times) { return utimensat(fd, "", times); }
+  MUST_USE virtual int fchownat(int at, const char* path, uid_t uid, gid_t gid) = 0;
+  MUST_USE virtual int fchmod(int fd, mode_t mode) = 0;
+  MUST_USE virtual int utimensat(int at, const char* path, const timespec* times) = 0;
+  MUST_USE virtual int setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value,
+                                  int flags) = 0;
+  MUST_USE virtual int removexattrat(int at, const char* path, const char* name) = 0;
+  MUST_USE virtual int set_flags(int fd, int flags) = 0;  // FS_IOC_SETFLAGS
+  MUST_USE int fchown(int fd, uid_t uid, gid_t gid) { return fchownat(fd, "", uid, gid); }
+  MUST_USE int futimens(int fd, const timespec* times) { return utimensat(fd, "", times); }
 
   // Changes nothing, but a replica set has to learn of data that cannot be read.
-  [[nodiscard]] virtual ssize_t pread(int fd, std::span<std::byte> out, off_t offset) = 0;
+  MUST_USE virtual ssize_t pread(int fd, std::span<std::byte> out, off_t offset) = 0;
   // `flags`: RWF_APPEND, RWF_SYNC and RWF_DSYNC of pwritev2(2).
-  [[nodiscard]] virtual ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) = 0;
-  [[nodiscard]] virtual ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset,
-                                                size_t size) = 0;
-  [[nodiscard]] virtual int ftruncate(int fd, off_t size) = 0;
-  [[nodiscard]] virtual int truncate(int fd,
-                                     off_t size) = 0;  // truncate(2) of the file, which need not be open for writing
-  [[nodiscard]] virtual int fallocate(int fd, int mode, off_t offset, off_t size) = 0;
+  MUST_USE virtual ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) = 0;
+  MUST_USE virtual ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) = 0;
+  MUST_USE virtual int ftruncate(int fd, off_t size) = 0;
+  MUST_USE virtual int truncate(int fd, off_t size) = 0;  // The file need not be open for writing.
+  MUST_USE virtual int fallocate(int fd, int mode, off_t offset, off_t size) = 0;
   // Calls pwrite() until all of `data` is written.
   Result<void> write_all(int fd, std::span<const std::byte> data, uint64_t offset);
   // Runs `change`, which stores into `bytes`: the mapping of `file` at `offset`. See MappedWriter.
   virtual void store_mapped(const InodeKey& file, uint64_t offset, std::span<const std::byte> bytes,
                             const std::function<void()>& change) = 0;
 
-  [[nodiscard]] virtual int fsync(int fd) = 0;
-  [[nodiscard]] virtual int fdatasync(int fd) = 0;
-  [[nodiscard]] virtual int syncfs(int fd) = 0;
-  [[nodiscard]] virtual int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) = 0;
+  MUST_USE virtual int fsync(int fd) = 0;
+  MUST_USE virtual int fdatasync(int fd) = 0;
+  MUST_USE virtual int syncfs(int fd) = 0;
+  MUST_USE virtual int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) = 0;
 
   // The ctime that clients are to see of `path` in `at`, or of `at` if the path is empty. `own` is what stat(2) has
   // just returned. They differ where another replica was primary at the last change.
-  [[nodiscard]] virtual timespec reported_ctime(int at, const char* path, const timespec& own) = 0;
+  MUST_USE virtual timespec reported_ctime(int at, const char* path, const timespec& own) = 0;
   // Call before a request relies on the attributes or entries of `path` in `at`, or of `at`. If another program has
   // touched it, a replica set compares its copies first. EIO: this one has lost. `ctime`: as `own` above, or null.
   virtual Result<void> vouch(int at, const char* path, const timespec* ctime) = 0;
@@ -88,13 +90,13 @@ class Disk {
   // agree on them, if a blackout has left that open.
   virtual Result<void> reconcile(int fd, uint64_t begin, uint64_t end) = 0;
   // For an unclean brick. False: the power cut has taken no link or rename of the file `path` in `at` from this disk.
-  [[nodiscard]] virtual bool may_have_lost_name(int at, const char* path) = 0;
+  MUST_USE virtual bool may_have_lost_name(int at, const char* path) = 0;
 
   // Whether a removed inode may live on for a snapshot, with a link but without its id (past/keeping_disk.h).
-  [[nodiscard]] virtual bool keeps_removed() const = 0;
+  MUST_USE virtual bool keeps_removed() const = 0;
 
   // Only a replicated disk has keys.
-  [[nodiscard]] virtual bool is_replicated() const = 0;
+  MUST_USE virtual bool is_replicated() const = 0;
   // The key of `path` in `at`, or of `at` if the path is empty. An inode that has none gets one.
   virtual Result<InodeKey> key_at(int at, const char* path) = 0;
   // `type`: the S_IFMT bits. ESTALE: no inode of that type has the key. ENOENT: the directory was surely removed.
@@ -122,3 +124,5 @@ class DiskScope {
 };
 
 }  // namespace voldfs::store
+
+#undef MUST_USE

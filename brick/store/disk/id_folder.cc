@@ -10,7 +10,7 @@ namespace voldfs::store {
 
 IdFolder::IdFolder(int dot, const char* name) {
   RootScope scope;
-  static_cast<void>(disk().mkdirat(dot, name, 0700));  // it exists, as a rule; any other failure shows in the open
+  std::ignore = disk().mkdirat(dot, name, 0700);  // it exists, as a rule; any other failure shows in the open
   fd_ = unique_fd(openat(dot, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 }
 

@@ -49,7 +49,8 @@ bool is_sure_to_take(int fd, uint64_t bytes, uint32_t min_free_percent) {
 
 void disable_copy_on_write(int fd, Disk& disk) {
   int flags = 0;
-  if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) disk.set_flags(fd, flags | FS_NOCOW_FL);
+  // Only btrfs has this flag, and other file systems may refuse it.
+  if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) std::ignore = disk.set_flags(fd, flags | FS_NOCOW_FL);
 }
 
 }  // namespace voldfs::store

@@ -81,8 +81,7 @@ Result<wire::EntryBody> unite_directory(Store& store, const wire::MaterializeBod
                                         std::span<const std::byte> xattrs) {
   const wire::DirRecord& wanted = body.record;
   if (auto checked = check_record(store, wanted); !checked) return fail(checked.error());
-  if (auto live = store.directories().tombstones().refuse(wanted.id, wire::kDirRemoved); !live)
-    return fail(live.error());
+  if (auto live = store.directories().tombstones().refuse(wanted.id, wire::kDirRemoved); !live) return fail(live.error());
   const bool root = wanted.id == kRootId;
   auto parent = store.directories().find_in_tree(wanted.parent);
   if (!parent) return fail(parent.error());

@@ -187,8 +187,8 @@ Result<void> write_extent(Store& store, const wire::DataStep& step, std::span<co
   const RootScope scope;
   if (auto written = disk().write_all(file->fd(), data, step.range.offset); !written) return written;
   // The disk works while the next piece is read. hash_blocks() waits for it, and meets any error.
-  static_cast<void>(disk().sync_file_range(file->fd(), static_cast<off_t>(step.range.offset),
-                                           static_cast<off_t>(data.size()), SYNC_FILE_RANGE_WRITE));
+  std::ignore = disk().sync_file_range(file->fd(), static_cast<off_t>(step.range.offset),
+                                       static_cast<off_t>(data.size()), SYNC_FILE_RANGE_WRITE);
   return {};
 }
 

@@ -95,8 +95,8 @@ class IdMerge {
     return merge(path, number * kPieceBytes < needed_below_).map([&] {
       // If this fails, the room is freed with the file's other pieces.
       if (before > 1 && links() < before)
-        static_cast<void>(disk().fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                                           static_cast<off_t>(number % kSpanPieces * kPieceBytes), kPieceBytes));
+        std::ignore = disk().fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                                       static_cast<off_t>(number % kSpanPieces * kPieceBytes), kPieceBytes);
     });
   }
 

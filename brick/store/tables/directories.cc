@@ -27,9 +27,9 @@ namespace voldfs::store {
 namespace {
 
 constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-constexpr int64_t kJournal_s = 60;      // that a file system may take to write down what was done
-constexpr int kEvictionTries = 16;      // entries looked at for one that nobody holds
-constexpr off_t kCountedMax = 1 << 20;  // size of a directory whose names are counted while others wait
+constexpr int64_t kJournal_s = 60;        // that a file system may take to write down what was done
+constexpr int kEvictionTries = 16;        // entries looked at for one that nobody holds
+constexpr off_t kCountedMax = 1 << 20;    // size of a directory whose names are counted while others wait
 
 bool same_object(int fd1, int fd2) {
   struct stat one, two;
@@ -238,8 +238,7 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   const ssize_t size = readlinkat(index_.fd(), IdFolder::path(id).c_str(), text, sizeof text);
   if (size < 0 && errno == ENOENT) {
     for (const std::string& folder : {std::string(), IdFolder::bucket(id.bytes[0])})
-      if (const auto vouched = disk().vouch(index_.fd(), folder.c_str(), nullptr); !vouched)
-        return fail(vouched.error());
+      if (const auto vouched = disk().vouch(index_.fd(), folder.c_str(), nullptr); !vouched) return fail(vouched.error());
     return fail(tombstones_.absence_of(id));
   }
   if (size < 0) return fail_errno();

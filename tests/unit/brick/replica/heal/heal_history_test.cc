@@ -78,14 +78,15 @@ class RandomHealHistory {
       return text;
     };
     const std::string home = path(), other = path();
-    disk.mkdirat(root, home.c_str(), 0777);
+    std::ignore = disk.mkdirat(root, home.c_str(), 0777);
     if (const auto dir = open_entry(root, below(3) == 0 ? "" : home.c_str())) {
       RandomChanges(disk, dir->get(), random_()).run(static_cast<int>(below(calls_max)));
     }
     overwrite(below(2) == 0 ? "old" + std::to_string(below(20)) : "young" + std::to_string(below(2)));
-    if (below(2) == 0) disk.unlinkat(root, below(2) == 0 ? "young0" : "young1", 0);
-    if (below(3) == 0) disk.linkat(root, (home + "/c").c_str(), root, (other + "/d").c_str(), 0);
-    if (below(3) == 0) disk.renameat2(root, home.c_str(), root, other.c_str(), below(2) == 0 ? RENAME_EXCHANGE : 0);
+    if (below(2) == 0) std::ignore = disk.unlinkat(root, below(2) == 0 ? "young0" : "young1", 0);
+    if (below(3) == 0) std::ignore = disk.linkat(root, (home + "/c").c_str(), root, (other + "/d").c_str(), 0);
+    if (below(3) == 0)
+      std::ignore = disk.renameat2(root, home.c_str(), root, other.c_str(), below(2) == 0 ? RENAME_EXCHANGE : 0);
   }
 
   // The size stays, so only a log can lead heal to the change.
@@ -159,11 +160,12 @@ class RandomHealHistory {
       const auto inode = replica.tree().open_inode(item.inode, O_RDONLY);
       if (!inode || below(3) != 0) continue;
       const store::MagicLink link(inode->get());
-      store::Disk::plain().fchown(inode->get(), 77, 77);
+      std::ignore = store::Disk::plain().fchown(inode->get(), 77, 77);
       if (item.kind == Item::Kind::kEntry) ::unlinkat(inode->get(), item.name.c_str(), 0);
       if (item.kind == Item::Kind::kData && item.begin < item.end) {
         const unique_fd file(::open(link.c_str(), O_WRONLY | O_CLOEXEC));
-        store::Disk::plain().pwrite(file.get(), std::as_bytes(std::span("?", 1)), static_cast<off_t>(item.begin), 0);
+        std::ignore = store::Disk::plain().pwrite(file.get(), std::as_bytes(std::span("?", 1)),
+                                                  static_cast<off_t>(item.begin), 0);
       }
       if (item.inode < unsynced.first_new) continue;
       if (below(3) == 0) ::removexattr(link.c_str(), store::kXattrKey);

@@ -69,10 +69,10 @@ class RandomChanges {
     const int flags = O_RDWR | O_CREAT | O_CLOEXEC | one_of({0, O_EXCL, O_TRUNC, O_APPEND});
     unique_fd fd;
     switch (below(8)) {
-      case 0: disk_.symlinkat("nowhere", root_, name.c_str()); break;
-      case 1: disk_.mknodat(root_, name.c_str(), S_IFSOCK | mode(), 0); break;
+      case 0: std::ignore = disk_.symlinkat("nowhere", root_, name.c_str()); break;
+      case 1: std::ignore = disk_.mknodat(root_, name.c_str(), S_IFSOCK | mode(), 0); break;
       case 2:
-      case 3: disk_.mkdirat(root_, name.c_str(), mode()); break;
+      case 3: std::ignore = disk_.mkdirat(root_, name.c_str(), mode()); break;
       case 4:
         fd.reset(disk_.openat(root_, one_of({".", "a"}), O_TMPFILE | O_RDWR | O_CLOEXEC, mode()));
         change_attributes(fd.get());
@@ -86,10 +86,12 @@ class RandomChanges {
   void change_name() {
     const std::string from = path(), to = path();
     switch (below(5)) {
-      case 0: disk_.linkat(root_, from.c_str(), root_, to.c_str(), 0); break;
+      case 0: std::ignore = disk_.linkat(root_, from.c_str(), root_, to.c_str(), 0); break;
       case 1:
-      case 2: disk_.unlinkat(root_, from.c_str(), one_of({0, 0, AT_REMOVEDIR})); break;
-      default: disk_.renameat2(root_, from.c_str(), root_, to.c_str(), one_of({0, RENAME_NOREPLACE, RENAME_EXCHANGE}));
+      case 2: std::ignore = disk_.unlinkat(root_, from.c_str(), one_of({0, 0, AT_REMOVEDIR})); break;
+      default:
+        std::ignore =
+            disk_.renameat2(root_, from.c_str(), root_, to.c_str(), one_of({0, RENAME_NOREPLACE, RENAME_EXCHANGE}));
     }
   }
 
@@ -100,7 +102,7 @@ class RandomChanges {
       std::array<posix_acl_xattr_entry, 5> entries;
     } acl{POSIX_ACL_XATTR_VERSION,
           {entry(ACL_USER_OBJ), entry(ACL_USER), entry(ACL_GROUP_OBJ), entry(ACL_MASK), entry(ACL_OTHER)}};
-    disk_.setxattrat(fd, "", name, std::as_bytes(std::span(&acl, 1)), 0);
+    std::ignore = disk_.setxattrat(fd, "", name, std::as_bytes(std::span(&acl, 1)), 0);
   }
 
   void change_attributes(int fd) {
@@ -109,12 +111,14 @@ class RandomChanges {
     const std::array<timespec, 2> times{
         {{below(1000), one_of({UTIME_OMIT, 7L})}, {below(1000), one_of({UTIME_NOW, 9L})}}};
     switch (below(10)) {
-      case 0: disk_.fchown(fd, one_of({owner(), UINT32_MAX}), one_of({owner(), UINT32_MAX})); break;
-      case 1: disk_.fchmod(fd, mode()); break;
-      case 2: disk_.futimens(fd, below(3) == 0 ? nullptr : times.data()); break;
-      case 3: disk_.setxattrat(fd, "", name, bytes(below(200)), static_cast<int>(below(3))); break;
-      case 4: disk_.setxattrat(fd, "", "security.capability", std::as_bytes(std::span(kTestCapability)), 0); break;
-      case 5: disk_.removexattrat(fd, "", one_of({name, acl})); break;
+      case 0: std::ignore = disk_.fchown(fd, one_of({owner(), UINT32_MAX}), one_of({owner(), UINT32_MAX})); break;
+      case 1: std::ignore = disk_.fchmod(fd, mode()); break;
+      case 2: std::ignore = disk_.futimens(fd, below(3) == 0 ? nullptr : times.data()); break;
+      case 3: std::ignore = disk_.setxattrat(fd, "", name, bytes(below(200)), static_cast<int>(below(3))); break;
+      case 4:
+        std::ignore = disk_.setxattrat(fd, "", "security.capability", std::as_bytes(std::span(kTestCapability)), 0);
+        break;
+      case 5: std::ignore = disk_.removexattrat(fd, "", one_of({name, acl})); break;
       case 6: set_acl(fd, acl); break;
       case 7: set_flag(fd, one_of({FS_APPEND_FL, FS_IMMUTABLE_FL, FS_NODUMP_FL, FS_NOATIME_FL})); break;
       default: set_flag(fd, 0);
@@ -123,20 +127,21 @@ class RandomChanges {
 
   void set_flag(int fd, int flag) {
     int flags = 0;
-    if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) disk_.set_flags(fd, (flags & FS_EXTENT_FL) | flag);
+    if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) std::ignore = disk_.set_flags(fd, (flags & FS_EXTENT_FL) | flag);
   }
 
   void change_data(int fd) {
     constexpr int kPunch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
     off_t offset = size(), source_offset = size();
     switch (below(8)) {
-      case 0: disk_.ftruncate(fd, offset); break;
-      case 1: disk_.truncate(fd, offset); break;
+      case 0: std::ignore = disk_.ftruncate(fd, offset); break;
+      case 1: std::ignore = disk_.truncate(fd, offset); break;
       case 2:
-        disk_.fallocate(fd, one_of({0, FALLOC_FL_KEEP_SIZE, FALLOC_FL_ZERO_RANGE, kPunch}), offset, size());
+        std::ignore =
+            disk_.fallocate(fd, one_of({0, FALLOC_FL_KEEP_SIZE, FALLOC_FL_ZERO_RANGE, kPunch}), offset, size());
         break;
-      case 3: disk_.copy_file_range(file().get(), &source_offset, fd, &offset, size()); break;
-      default: disk_.pwrite(fd, bytes(size()), offset, one_of({0, 0, static_cast<int>(RWF_APPEND)}));
+      case 3: std::ignore = disk_.copy_file_range(file().get(), &source_offset, fd, &offset, size()); break;
+      default: std::ignore = disk_.pwrite(fd, bytes(size()), offset, one_of({0, 0, static_cast<int>(RWF_APPEND)}));
     }
   }
 

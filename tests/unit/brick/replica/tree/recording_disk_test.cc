@@ -143,7 +143,7 @@ TEST_F(RecordingDiskTest, ChangeComesBeforeTheLock_ItemsAndVictimFollowIt) {
   sink.before_begin = [&] { write(file, 200, 0); };
   ASSERT_EQ(disk.ftruncate(file.get(), 1), 0);
   EXPECT_GE(sink.updates.back().items.at(0).end, 200U);
-  sink.before_begin = [&] { disk.renameat(primary.root(), "other", primary.root(), "file"); };
+  sink.before_begin = [&] { EXPECT_EQ(disk.renameat(primary.root(), "other", primary.root(), "file"), 0); };
   ASSERT_EQ(disk.unlinkat(primary.root(), "file", 0), 0);
   expect_equal();
   for (const TestTree* each : {&primary, &secondary}) EXPECT_TRUE(each->tree().keys_from({1, 1}, 9)->empty());

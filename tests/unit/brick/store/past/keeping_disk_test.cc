@@ -180,27 +180,28 @@ class KeptBrick : public ::testing::Test {
     if (!fd) return draw(2) == 0 ? revive_any(name) : create(name, Id::random());
     const Id id = get_id(fd.get()).value();
     switch (draw(24)) {
-      case 0: disk().unlinkat(root, name.c_str(), 0), removed_.push_back(id); break;
-      case 1: disk().renameat2(root, name.c_str(), root, other.c_str(), draw(2) * RENAME_EXCHANGE); break;
-      case 2: disk().linkat(root, name.c_str(), root, other.c_str(), 0); break;
-      case 3: disk().fchmod(fd.get(), draw(0777)); break;
-      case 4: disk().setxattrat(fd.get(), "", "user.a", Bytes(draw(2 * kLinkedValueMax)), 0); break;
+      case 0: std::ignore = disk().unlinkat(root, name.c_str(), 0), removed_.push_back(id); break;
+      case 1: std::ignore = disk().renameat2(root, name.c_str(), root, other.c_str(), draw(2) * RENAME_EXCHANGE); break;
+      case 2: std::ignore = disk().linkat(root, name.c_str(), root, other.c_str(), 0); break;
+      case 3: std::ignore = disk().fchmod(fd.get(), draw(0777)); break;
+      case 4: std::ignore = disk().setxattrat(fd.get(), "", "user.a", Bytes(draw(2 * kLinkedValueMax)), 0); break;
       case 5: {
         const KeepingScope leaves_and_returns({.is_move = true});
         if (State::of_inode(fd.get())->attr.nlink == 1 && disk().unlinkat(root, name.c_str(), 0) == 0) create(name, id);
         break;
       }
-      case 6 ... 10: disk().ftruncate(fd.get(), any_offset()); break;
+      case 6 ... 10: std::ignore = disk().ftruncate(fd.get(), any_offset()); break;
       case 11:
-        disk().fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, any_offset(), 1 + any_offset());
+        std::ignore =
+            disk().fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, any_offset(), 1 + any_offset());
         break;
       case 12 ... 13: std::ignore = merge(); break;
       case 14 ... 15:
         if (nameless_) release(std::exchange(nameless_, {}));
         else if (State::of_inode(fd.get())->attr.nlink == 1) nameless_ = remove_open(name), removed_.push_back(id);
         break;
-      case 16: disk().ftruncate(nameless_.get(), any_offset()); break;
-      case 17: disk().pwrite(nameless_.get(), Bytes(100, std::byte{1}), any_offset(), 0); break;
+      case 16: std::ignore = disk().ftruncate(nameless_.get(), any_offset()); break;
+      case 17: std::ignore = disk().pwrite(nameless_.get(), Bytes(100, std::byte{1}), any_offset(), 0); break;
       default: std::ignore = write(name, any_offset(), 1 + draw(kPieceBytes));
     }
   }
