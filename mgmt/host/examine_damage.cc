@@ -32,7 +32,7 @@ DamageReport DamageReport::of(const status::Brick& live, const std::string& volu
                     held.last_copies),
         "Restore each kept copy to a scratch file, compare it with the volume's, and put back what is right: " + list};
   }
-  if (held.disputed == 0 && held.dropped.has_value()) {
+  if (held.dropped.has_value()) {
     return {
         fmt::format("had no space to keep copies that a heal has replaced after a crash, first of {}.",
                     printable(held.dropped->path)),

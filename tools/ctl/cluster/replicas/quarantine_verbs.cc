@@ -80,8 +80,10 @@ Report list_quarantines(const ReplicatedVolume& volume, const std::vector<Replic
                                      {"entries", each.entries},
                                      {"error", each.error.empty() ? Json() : Json(each.error)}});
     if (each.entries.empty()) continue;
-    report.text += fmt::format("{}:{} holds {}, and takes disputed copies up to {}:\n", each.replica.node, folder,
-                               bytes_text(held.bytes), bytes_text(held.disputed_bytes_max));
+    const auto is_tree = [](const auto& entry) { return entry.content == status::EntryContent::kTree; };
+    report.text += fmt::format(
+        "{}:{} holds {}{}, and takes disputed copies up to {}:\n", each.replica.node, folder, bytes_text(held.bytes),
+        std::ranges::any_of(each.entries, is_tree) ? " besides directories" : "", bytes_text(held.disputed_bytes_max));
     for (const status::QuarantineEntry& entry : each.entries) report.text += quarantine_entry_text(entry);
   }
   if (report.text.empty()) report.text = "No replica that answers has anything in its quarantine.\n";
