@@ -48,7 +48,7 @@ class Site:
         for node, disk in zip(self.nodes, self.disks, strict=True):
             node.brick = disk / "brick"
         self.cluster.join()
-        self.cluster.create_volume({"brick.min-free": "0"})
+        self.cluster.create_volume({"brick.min-free": "0", "brick.write-protect": "off"})
         self.mount = Mount(work, self.cluster, build, "tcp")
 
     def remount(self):
@@ -222,7 +222,7 @@ def verifications(build, work):
 
 
 def new_files(build, work):
-    """What is put into the primary's brick takes nothing away, so it becomes part of the volume."""
+    """What is put into the primary's brick goes to the quarantine, from where the administrator can bring it in."""
     site = Site(build, work)
     replication.make_primary(site.cluster, site.first)
     (site.mount.path / "dir").mkdir()
@@ -233,11 +233,13 @@ def new_files(build, work):
     for name in names:
         (site.first.brick / name).write_bytes(CONTENT)
     site.remount()
-    expect("the names", sorted(os.listdir(site.mount.path / "dir")), ["new", "old", "tree"])
-    for name in names:
-        expect(f"{name} in the mount", (site.mount.path / name).read_bytes(), CONTENT)
+    expect("the names", os.listdir(site.mount.path / "dir"), ["old"])
     site.verify()
-    replication.await_health(site.cluster)
+    site.expect_said("status", "volume quarantine vol restore")
+    listed = site.first.said("volume", "quarantine", "vol")
+    for entry, path in re.findall(r"(disputed-\w+)\s.*?/(dir/\w+)", listed, re.DOTALL):
+        site.first.ctl("volume", "quarantine", "vol", "restore", entry, str(site.mount.path / path))
+    site.verify()
     for node in site.nodes:
         for name in (*names, "dir/old"):
             expect(f"{name} in {node.brick}", (node.brick / name).read_bytes(), CONTENT)

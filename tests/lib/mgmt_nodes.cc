@@ -10,6 +10,8 @@
 #include <map>
 #include <sstream>
 
+#include "brick/base/disk/write_protection.h"
+
 namespace voldfs::test {
 
 pid_t MgmtNodes::spawn(const std::vector<std::string>& arguments, const std::string& out, const std::string& err) {
@@ -46,6 +48,10 @@ MgmtNodes::~MgmtNodes() {
   }
   if (!HasFailure()) check_bricks();
   std::error_code ignored;
+  for (const Node& node : nodes_) {
+    for (const auto& entry : fs::directory_iterator(node.dir, ignored))
+      EXPECT_TRUE(lift_write_protection(entry.path())) << entry.path();
+  }
   fs::remove_all(top_, ignored);
 }
 

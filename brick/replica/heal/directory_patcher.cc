@@ -8,7 +8,6 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
-#include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/inode_path.h"
 
 namespace voldfs::replica {
@@ -41,7 +40,7 @@ Result<LinkedInode> DirectoryPatcher::open_in_tree(const InodeKey& key, bool is_
   if (!inode || key <= store::kDotKey) return inode;
   const int fd = inode->fd.get();
   const bool is_directory = S_ISDIR(inode->state.stat.mode);
-  if (is_suspect && !is_directory ? tree_.cached_path(fd).has_value() : !tree_.is_moved_out(fd)) return inode;
+  if (is_suspect && !is_directory ? tree_.cached_path(fd).has_value() : !tree_.is_moved_out(fd, key)) return inode;
   auto forgotten = recorder_.will_change({Item::Kind::kAttributes, key});
   if (forgotten && is_directory) {
     walk_tree(fd, ".", [&](const WalkedEntry& entry) {
@@ -96,7 +95,6 @@ Result<void> DirectoryPatcher::leave_to_fsck(Error error, const InodeKey& key, c
 
 Result<void> DirectoryPatcher::remove_unlisted(const InodeKey& key, int dir, ListingPart part) {
   std::ranges::sort(listed_);
-  quarantine_foreign_entries(tree_, salvage_.quarantine(), dir, key, /*is_past_first_heal=*/true);
   if (const auto listable = check_listing(dir); !listable) return leave_to_fsck(listable.error(), key, "", {});
   return each_tree_name(dir, key, part, [&](const char* name) {
     return std::ranges::binary_search(listed_, fingerprint(name)) ? Result<void>() : set_entry(key, dir, name, {});

@@ -5,7 +5,7 @@
 #include <span>
 #include <vector>
 
-#include "brick/replica/tree/extents.h"
+#include "brick/base/disk/extents.h"
 #include "brick/replica/heal/heal_recorder.h"
 #include "brick/replica/heal/salvage.h"
 

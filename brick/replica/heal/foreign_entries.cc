@@ -22,11 +22,11 @@ void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, con
     // The replica's own new entry lacks a key only while the change of its directory is in flight.
     if (tree.key_of(inode) != fail(ENODATA) || tree.in_flight().contains(key) || tree.key_of(inode) != fail(ENODATA))
       return false;
-    // A heal moves files of the volume out of a new directory again, and so need not copy them.
-    bool holds_own = false;
-    static_cast<void>(each_entry(
-        inode, ".", [&](const dirent& each) { return !(holds_own = tree.key_at(inode, each.d_name).has_value()); }));
-    return !holds_own && (is_past_first_heal || tree.has_appeared(dir, key, name));
+    if (!is_past_first_heal && !tree.has_appeared(dir, key, name)) return false;
+    // A new directory stays if somebody has moved files of the volume into it. A heal moves those back.
+    return walk_tree(inode, ".", [&](const WalkedEntry& below) {
+      return tree.key_at(below.dir, below.name) ? Walk::kStop : Walk::kGoOn;
+    });
   };
   size_t count = 0;
   unique_fd rest;  // one entry for all but the first few, so that they do not fill the quarantine

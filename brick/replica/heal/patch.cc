@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

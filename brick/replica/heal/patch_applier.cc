@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -124,6 +125,11 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   }
   unknown_.erase(patch.key);
   strike_off(patch, inode->state.stat.size);
+  const auto begins_listing = [](const PatchStep& step) {
+    return step.kind == PatchStep::Kind::kListingBegin && step.part.number == 0;
+  };
+  if (std::ranges::any_of(patch.steps, begins_listing))  // before the directory's change is in flight
+    quarantine_foreign_entries(tree_, quarantine_, inode->fd.get(), patch.key, /*is_past_first_heal=*/true);
   const CtimeTable::Change noted(tree_.ctimes(), inode->fd.get(), patch.key);
   if (auto told = salvage_.before_attributes(patch.key, *inode, patch.state); !told) return told;
   if (journal_.has_failed_sync() || quarantine_.mark_of(patch.key) != Mark::kNone)

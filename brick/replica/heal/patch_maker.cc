@@ -5,12 +5,12 @@
 
 #include <algorithm>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 
@@ -31,17 +31,12 @@ Result<void> PatchMaker::describe(const InodeWork& work) {
 }
 
 Result<void> PatchMaker::describe_all_directories() {
-  for (InodeKey next = store::kRootKey, limit = tree_.next_key(); next < limit;) {
-    const auto keys = tree_.keys_from(next, kSweepKeys);
-    if (!keys || keys->empty()) return keys.map([](const auto&) {});
-    for (const InodeKey& key : *keys) {
-      ++progress_.items_done;
-      if (tree_.open_inode(key, O_PATH, S_IFDIR) == fail(ESTALE)) continue;
-      if (auto described = describe({key, true}); !described) return described;
-    }
-    next = key_after(keys->back());
-  }
-  return {};
+  const auto describe_directory = [&](const InodeKey& key) -> Result<bool> {
+    ++progress_.items_done;
+    if (tree_.open_inode(key, O_PATH, S_IFDIR) == fail(ESTALE)) return true;
+    return describe({key, true}).map([] { return true; });
+  };
+  return tree_.each_key(store::kRootKey, tree_.next_key(), describe_directory).map([](bool) {});
 }
 
 Result<void> PatchMaker::settle() {

@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "brick/base/disk/extents.h"
 #include "brick/replica/heal/deferral.h"
-#include "brick/replica/tree/extents.h"
 #include "brick/replica/heal/patch_pipeline.h"
 #include "brick/replica/heal/source_damage.h"
 #include "brick/replica/heal/work_list.h"

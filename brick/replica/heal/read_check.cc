@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "brick/base/clock.h"
-#include "brick/replica/tree/extents.h"
+#include "brick/base/disk/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/util/checksummed_file.h"

@@ -9,11 +9,11 @@
 #include <cstring>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/extents.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/base/disk/sync_file_system.h"
 #include "brick/base/disk/xattr_names.h"
 #include "brick/base/text/user_text.h"
-#include "brick/replica/tree/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"

@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/log/varint.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

@@ -17,20 +17,12 @@ namespace voldfs::replica {
 namespace {
 
 // Until `visit` returns false.
-Result<void> each_key_in(Tree& tree, std::span<const Region> regions,
-                         const std::function<Result<bool>(const InodeKey&)>& visit) {
+Result<void> each_key_in(Tree& tree, std::span<const Region> regions, const KeyVisitor& visit) {
   RangeSet<InodeKey> ranges;
   for (const Region& region : regions) ranges.add(region.inode, region.end_key());
   for (const auto& [first, limit] : ranges) {
-    for (InodeKey next = first; next < limit;) {
-      const auto keys = key_after(next) == limit ? std::vector{next} : tree.keys_from(next, kSweepKeys);
-      if (!keys) return fail(keys.error());
-      next = keys->empty() ? limit : key_after(keys->back());
-      for (const InodeKey& key : *keys) {
-        if (key >= limit) break;
-        if (const auto goes_on = visit(key); goes_on != true) return goes_on.map([](bool) {});
-      }
-    }
+    const auto goes_on = key_after(first) == limit ? visit(first) : tree.each_key(first, limit, visit);
+    if (goes_on != true) return goes_on.map([](bool) {});
   }
   return {};
 }

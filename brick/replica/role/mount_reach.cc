@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
-#include "brick/replica/util/encoding.h"
+#include "brick/base/encoding.h"
 
 namespace voldfs::replica {
 namespace {

@@ -6,9 +6,9 @@
 #include <type_traits>
 #include <vector>
 
+#include "brick/base/encoding.h"
 #include "brick/base/result.h"
 #include "brick/replica/tree/update_sink.h"
-#include "brick/replica/util/encoding.h"
 #include "brick/replica/view/position.h"
 
 // The records of the stream (docs/reference/replica-stream.md). Each has a position of its own.

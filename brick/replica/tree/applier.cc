@@ -6,13 +6,13 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/sync_file_system.h"
+#include "brick/base/encoding.h"
 #include "brick/base/system_call.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_notes.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/replica/util/encoding.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/write_room.h"
@@ -153,15 +153,18 @@ Result<std::optional<Conflict>> find_wrong_name(Tree& tree, DescriptorCache& des
 }
 
 Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
+  using enum TreeUpdate::Op;
   if (auto conflict = find_wrong_name(tree, descriptors, update); !conflict || *conflict) return conflict;
   for (const PostImage& image : existing_inodes(update)) {
     if (image.stat.links == 0 || image.key == store::kDotKey) continue;
+    // Somebody may be bringing what was moved out back in through a mount. These would destroy the source.
+    const bool begins_writing = update.op == kTruncate || is_set_stat(update, TreeUpdate::kOnlyChecks);
+    const bool loses_name = (update.op == kUnlink || update.op == kRename) && S_ISDIR(image.stat.mode);
+    if (begins_writing) descriptors.drop(image.key);
     const auto fd = descriptors.get(image.key);
     const auto present = fd.and_then(read_stat);
     if (!present) return fail(present.error());
-    // Somebody may be copying the file back in through a mount, and this would empty the source.
-    const bool begins_writing = update.op == TreeUpdate::Op::kTruncate || is_set_stat(update, TreeUpdate::kOnlyChecks);
-    if (begins_writing && tree.is_moved_out(*fd)) return fail(ESTALE);
+    if ((begins_writing || loses_name) && tree.is_moved_out(*fd, image.key, true)) return fail(ESTALE);
     if (size_after(update, present->size) != image.stat.size || !explains_rights(update, *present, image.stat))
       return Conflict{};
   }

@@ -32,16 +32,8 @@ Result<void> DigestTable::forget(const InodeKey& key) {
 }
 
 Result<void> DigestTable::drop_digests(const InodeKey& first, const InodeKey& limit) {
-  constexpr size_t kKeysAtOnce = 256;
-  for (InodeKey next = first;;) {
-    const auto keys = notes_.keys_from(next, kKeysAtOnce);
-    if (!keys || keys->empty()) return keys.map([](const auto&) {});
-    for (const InodeKey& key : *keys) {
-      if (key >= limit) return {};
-      if (auto dropped = put(key, {.origin = get(key).origin}); !dropped) return dropped;
-      next = {key.term, key.serial + 1};
-    }
-  }
+  const auto drop = [&](const InodeKey& key) { return put(key, {.origin = get(key).origin}).map([] { return true; }); };
+  return notes_.each_key(first, limit, drop).map([](bool) {});
 }
 
 }  // namespace voldfs::replica

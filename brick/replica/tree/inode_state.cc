@@ -7,8 +7,8 @@
 #include <array>
 #include <climits>
 
+#include "brick/base/encoding.h"
 #include "brick/base/system_call.h"
-#include "brick/replica/util/encoding.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"

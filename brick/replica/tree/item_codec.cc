@@ -2,7 +2,7 @@
 
 #include <climits>
 
-#include "brick/replica/util/encoding.h"
+#include "brick/base/encoding.h"
 
 namespace voldfs::replica {
 namespace {

@@ -154,6 +154,18 @@ Result<std::vector<InodeKey>> KeyTable::keys_from(const InodeKey& first, size_t 
   return keys;
 }
 
+Result<bool> KeyTable::each_key(const InodeKey& first, const InodeKey& limit, const KeyVisitor& visit) {
+  constexpr size_t kKeysAtOnce = 256;
+  for (InodeKey next = first; next < limit;) {
+    const auto keys = keys_from(next, kKeysAtOnce);
+    if (!keys || keys->empty()) return keys.map([](const auto&) { return true; });
+    for (const InodeKey& key : *keys)
+      if (const auto goes_on = key < limit ? visit(key) : true; goes_on != true) return goes_on;
+    next = {keys->back().term, keys->back().serial + 1};
+  }
+  return true;
+}
+
 Result<unique_fd> open_tables_folder(int folder) {
   return open_result(::openat(folder, kTablesFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 }

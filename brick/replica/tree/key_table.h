@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -13,6 +14,8 @@
 #include "brick/replica/tree/item.h"
 
 namespace voldfs::replica {
+
+using KeyVisitor = std::function<Result<bool>(const InodeKey&)>;
 
 // Holds a record for each key, in a sparse file for each term. The files are not synced, so after a power failure a
 // record may be missing or outdated. Any thread.
@@ -40,6 +43,8 @@ class KeyTable {
   // Both ascend.
   Result<std::vector<TableSize>> list_tables() const;
   Result<std::vector<InodeKey>> keys_from(const InodeKey& first, size_t count);
+  // Visits the keys in [first, limit). Returns false if `visit` has stopped it by returning false.
+  Result<bool> each_key(const InodeKey& first, const InodeKey& limit, const KeyVisitor& visit);
 
  private:
   using Table = std::shared_ptr<const unique_fd>;  // a thread may still use a table that has left the cache

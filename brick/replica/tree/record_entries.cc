@@ -50,6 +50,7 @@ Result<EntryPlace> find_place(Recorder& recorder, int dir, const char* path) {
 
 // Gives no key to an inode that lacks one, so that a full disk does not prevent its removal.
 Result<Occupant> find_occupant(Recorder& recorder, const EntryPlace& place) {
+  if (const auto in_tree = recorder.check_in_tree(place.dir); !in_tree) return fail(in_tree.error());
   const auto failed = [&](Error error) { return recorder.report(error, std::array{place.item()}); };
   auto fd = place.open();
   if (!fd) return fd.error().code == ENOENT ? Result<Occupant>() : failed(fd.error());

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
+#include "brick/base/disk/extents.h"
 #include "brick/base/disk/sparse_file.h"
-#include "brick/replica/tree/extents.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"

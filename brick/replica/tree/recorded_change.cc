@@ -28,6 +28,11 @@ tl::unexpected<Error> Recorder::report_mount(int at, const char* path) {
   return fail(EIO);
 }
 
+Result<void> Recorder::check_in_tree(const KeyedInode& inode) {
+  if (!tree.is_moved_out(inode.fd, inode.key, true)) return {};
+  return fail(damage.met_lost(inode.key) ? EIO : ESTALE);
+}
+
 Result<InodeKey> Recorder::ensure_key(int at, const char* path) {
   const auto key = tree.ensure_key_at(at, path);
   if (!key) return key.error().code == EXDEV ? report_mount(at, path) : report(key.error(), {});

@@ -42,6 +42,8 @@ struct Recorder {
   tl::unexpected<Error> report_read(Error error, const Item& item);
   // Something is mounted on `path` in `at`, or on `at`, so this copy of the entry cannot be read. Returns EIO.
   tl::unexpected<Error> report_mount(int at, const char* path);
+  // Call before the inode loses data or entries. It fails if another program has moved the inode out of the tree.
+  Result<void> check_in_tree(const KeyedInode& inode);
   // Of `path` in `at`, or of `at`. EIO: this copy of the inode is withheld.
   Result<InodeKey> ensure_key(int at, const char* path = "");
   // Has the copies compared if the inode is more in doubt than `tolerated`. Outside of any change.

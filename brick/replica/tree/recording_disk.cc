@@ -372,7 +372,7 @@ Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, i
   if (!fd) return fail(recorder_->tree.is_lost(key).value_or(true) && recorder_->damage.met_lost(key) ? EIO : ESTALE);
   if (const auto vouched = recorder_->vouch({fd->get(), key}); !vouched) return fail(vouched.error());
   if (!S_ISREG(type) || (flags & O_ACCMODE) == O_RDONLY) return fd;
-  if (recorder_->tree.is_moved_out(fd->get())) return fail(recorder_->damage.met_lost(key) ? EIO : ESTALE);
+  if (const auto in_tree = recorder_->check_in_tree({fd->get(), key}); !in_tree) return fail(in_tree.error());
   return record_size_check(*recorder_, {fd->get(), key}).and_then([&] { return std::move(fd); });
 }
 

@@ -5,11 +5,12 @@
 
 #include <algorithm>
 #include <array>
-#include <filesystem>
+#include <climits>
 #include <system_error>
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/mount_entry.h"
 #include "brick/base/system_call.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/digest_table.h"
@@ -82,6 +83,7 @@ Explained<std::unique_ptr<Tree>> Tree::open(int root, int dot) {
 Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, unique_fd ctimes, unique_fd digests)
     : root_(root),
       dot_(dot),
+      is_on_bind_mount_(mount_entry_of(root).value_or(MountEntry{}).root.size() > 1),
       folder_(std::move(folder)),
       keys_(std::move(keys)),
       erasure_(std::make_unique<ErasureWatch>(root, keys_->index())),
@@ -105,15 +107,17 @@ bool Tree::has_appeared(int dir, const InodeKey& key, const char* name) const {
          Timestamp{entry.stx_btime.tv_sec, entry.stx_btime.tv_nsec} > ctimes_->watched_from();
 }
 
-// The kernel says "/" if it knows no path, and gives an error for one that is too long.
+// The kernel says "/" if it knows no path, or if the inode lies outside of the bind mount through which it was opened.
 Result<std::string> Tree::cached_path(int fd) const {
   const auto path_of = [](int inode) {
-    std::error_code is_unknown;
-    return std::filesystem::read_symlink(store::MagicLink(inode).c_str(), is_unknown).native();
+    std::array<char, PATH_MAX> path;  // NOLINT(cppcoreguidelines-pro-type-member-init)
+    const ssize_t size = ::readlink(store::MagicLink(inode).c_str(), path.data(), path.size());
+    return std::string(path.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
   };
   const std::string root = path_of(root_), whole = path_of(fd);
   if (fd == root_ || (whole == root && root.size() > 1)) return "/";
-  if (whole.size() <= 1 || whole.ends_with(" (deleted)")) return fail(ENOENT);
+  if (whole == "/") return fail(ENOENT);
+  if (whole.empty() || whole.ends_with(" (deleted)")) return fail(ENAMETOOLONG);
   if (root.size() > 1 && !whole.starts_with(root + "/")) return fail(EXDEV);
   const std::string path = whole.substr(root.size() > 1 ? root.size() : 0);
   constexpr std::string_view kDot = "/.voldfs/";
@@ -123,9 +127,13 @@ Result<std::string> Tree::cached_path(int fd) const {
   return path;
 }
 
-bool Tree::is_moved_out(int fd) const {
-  const auto stat = cached_path(fd) == fail(EXDEV) ? read_stat(fd) : fail(ENOENT);
-  return stat && (S_ISDIR(stat->mode) || stat->links == 1);
+// The kernel always knows the path of a directory. A move changes the ctime.
+bool Tree::is_moved_out(int fd, const InodeKey& key, bool if_in_doubt) const {
+  const auto path = key > store::kDotKey ? cached_path(fd) : "/";
+  const auto stat = path == fail(EXDEV) || path == fail(ENOENT) ? read_stat(fd) : fail(ENOENT);
+  if (!stat || S_ISDIR(stat->mode)) return stat && stat->links != 0;
+  const bool is_in_doubt = if_in_doubt && is_on_bind_mount_ && ctimes_->doubt_of(fd, key) != Doubt::kNone;
+  return stat->links == 1 && (path == fail(EXDEV) || is_in_doubt);
 }
 
 Result<std::set<InodeKey>> Tree::mapped_files() const {
@@ -180,6 +188,10 @@ Result<void> Tree::forget(const InodeKey& key) {
 
 Result<std::vector<InodeKey>> Tree::keys_from(const InodeKey& first, size_t count) const {
   return keys_->index().keys_from(first, count);
+}
+
+Result<bool> Tree::each_key(const InodeKey& first, const InodeKey& limit, const KeyVisitor& visit) const {
+  return keys_->index().each_key(first, limit, visit);
 }
 
 Result<InodeKey> Tree::key_limit() const {

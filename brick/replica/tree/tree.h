@@ -13,6 +13,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/erasure_watch.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/tree/key_table.h"
 
 namespace voldfs::replica {
 
@@ -52,8 +53,9 @@ class Tree {
   // The inode's path from the root, such as "/a/b". A file handle also opens what has been moved out of the tree, and
   // the result is then EXDEV. ENOENT: the kernel knows no path, as of a file that nobody has looked up for a while.
   Result<std::string> cached_path(int fd) const;
-  // Whether the inode's only name is known to lie outside of the tree.
-  bool is_moved_out(int fd) const;
+  // Whether the inode's only name is known to lie outside of the tree. On a bind mount that is not known of a file, and
+  // `if_in_doubt` is the result for a touched one. An old descriptor of a file may have no path, so open it anew.
+  bool is_moved_out(int fd, const InodeKey& key, bool if_in_doubt = false) const;
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);
   // The files that a primary changes through mappings. No log and no note tells of those changes.
@@ -82,6 +84,7 @@ class Tree {
 
   // Up to `count` keys of the index from `first` on, ascending. Some may be stale. Empty: there are no more.
   Result<std::vector<InodeKey>> keys_from(const InodeKey& first, size_t count) const;
+  Result<bool> each_key(const InodeKey& first, const InodeKey& limit, const KeyVisitor& visit) const;
   // One after the highest key that the index has ever had.
   Result<InodeKey> key_limit() const;
   // The number of the index's files and of the records that they span. Neither ever shrinks.
@@ -107,6 +110,7 @@ class Tree {
   Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, unique_fd ctimes, unique_fd digests);
 
   const int root_, dot_;
+  const bool is_on_bind_mount_;
   const unique_fd folder_;
   const std::unique_ptr<KeyMap> keys_;
   const std::unique_ptr<ErasureWatch> erasure_;

@@ -7,11 +7,11 @@
 #include <optional>
 
 #include "brick/base/disk/xattr_names.h"
+#include "brick/base/encoding.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
-#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

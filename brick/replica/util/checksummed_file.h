@@ -8,18 +8,13 @@
 #include <utility>
 #include <vector>
 
+#include "brick/base/disk/file_io.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 
 // A replica's own files, which consist of checksummed blocks that are overwritten in place. Any thread.
 namespace voldfs::replica {
 
-// Fills `buffer`, unless the file ends first. Returns the number of bytes.
-Result<size_t> pread_fully(int fd, std::span<std::byte> buffer, uint64_t offset);
-Result<void> pwrite_fully(int fd, std::span<const std::byte> bytes, uint64_t offset);
-Result<void> sync_data(int fd);
-// The size of the file system.
-Result<uint64_t> disk_bytes(int fd);
 Result<void> sync_names(int folder);  // which may be O_PATH
 Result<unique_fd> open_log_file(int folder, const char* name, int flags = O_RDWR | O_CREAT);
 uint64_t checksum_of(std::span<const std::byte> bytes, uint64_t seed = 0);

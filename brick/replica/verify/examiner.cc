@@ -11,12 +11,12 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/sync_file_system.h"
+#include "brick/base/encoding.h"
 #include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/heal_options.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/digest_table.h"
-#include "brick/replica/util/encoding.h"
 #include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/low_io_priority.h"
 #include "brick/store/disk/small_file.h"

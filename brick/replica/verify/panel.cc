@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <system_error>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/heal/heal_options.h"
-#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 

@@ -8,8 +8,8 @@
 #include <array>
 #include <vector>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/replica/util/encoding.h"
 #include "brick/replica/verify/limits.h"
 #include "brick/store/disk/small_file.h"
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "brick/replica/util/encoding.h"
+#include "brick/base/encoding.h"
 
 namespace voldfs::replica::views {
 namespace {

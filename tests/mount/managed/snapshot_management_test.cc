@@ -178,6 +178,7 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_FileAppearsAfterItsMoverHasE
   take("old");
   const std::string leaving = spec(nodes_[1], "vol-brick");
   empty_brick(leaving);
+  volume("set", {"brick.write-protect", "off"});
   std::ofstream(brick(1, "vol") / "stray") << "text";
   const Words commit = {"volume", "remove-brick", "vol", leaving, "commit", "force"};
   // The advice changes when the brick's scrub has made the file part of the volume.

@@ -1,4 +1,4 @@
-#include "brick/replica/tree/extents.h"
+#include "brick/base/disk/extents.h"
 
 #include <linux/fiemap.h>
 #include <linux/fs.h>
@@ -11,7 +11,7 @@
 
 #include "brick/base/disk/sparse_file.h"
 
-namespace voldfs::replica {
+namespace voldfs {
 
 Result<Extent> ExtentReader::at(uint64_t begin, uint64_t end) {
   if (begin < data_.begin || begin >= data_.end) {
@@ -43,4 +43,4 @@ Result<Extent> ExtentReader::within_gap(uint64_t begin, uint64_t end) const {
   return Extent{is_unwritten ? Extent::Kind::kPreallocated : Extent::Kind::kHole, begin, std::min(end, first_end)};
 }
 
-}  // namespace voldfs::replica
+}  // namespace voldfs

@@ -4,7 +4,7 @@
 
 #include "brick/base/result.h"
 
-namespace voldfs::replica {
+namespace voldfs {
 
 struct Extent {
   enum class Kind : uint8_t { kData, kHole, kPreallocated };
@@ -28,4 +28,4 @@ class ExtentReader {
   Extent data_;  // the last one found, because looking for its end may read all extents of the file
 };
 
-}  // namespace voldfs::replica
+}  // namespace voldfs
