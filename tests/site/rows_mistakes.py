@@ -96,13 +96,13 @@ def draw_protected(site: Site, chance: random.Random) -> tuple[Disk, Target] | N
     return None
 
 
-@row(1, needs=["protected"], beside_work=False)
+@row(2, needs=["protected"], beside_work=False)
 def mistakes_when_protected(site: Site, chance: random.Random) -> None:
     if drawn := draw_protected(site, chance):
         expect_all_refused(site, *drawn)
 
 
-@row(0.5, needs=["protected"], unless=FAULTS, beside_work=False)
+@row(1, needs=["protected"], unless=FAULTS, beside_work=False)
 def mistakes_after_kill(site: Site, chance: random.Random) -> None:
     """The protection has no gap, neither while the brick is dead nor while voldmgmt starts it again."""
     if drawn := draw_protected(site, chance):
@@ -147,7 +147,7 @@ def heed_warning(site: Site, victims: list[Disk]) -> None:
     eventually(lambda: expect_warned([]), poll_s=POLL_S)
 
 
-@row(3, needs=["replicas", "unprotected"], unless=CHANGING | {"full", "old"}, when=is_tolerated, beside_work=False)
+@row(6, needs=["replicas", "unprotected"], unless=CHANGING | {"full", "old"}, when=is_tolerated, beside_work=False)
 def mistake_when_unprotected(site: Site, chance: random.Random) -> None:
     """One data copy in sync stays untouched. No mover runs, because a change by hand may go unnoticed if it races with
     the replica's own."""

@@ -42,7 +42,7 @@ def protect_bricks(site: Site, chance: random.Random) -> None:
     set_to(site, chance, WRITE_PROTECT, "on")
 
 
-@row(0.5, needs=["protected"])
+@row(1.5, needs=["protected"])
 def unprotect_bricks(site: Site, chance: random.Random) -> None:
     set_to(site, chance, WRITE_PROTECT, "off")
 
