@@ -38,6 +38,7 @@ fi
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
 	systemctl stop voldmgmt.service
 	systemctl stop 'voldbrick@*.service' 'voldbrick-protection@*.service'
+	systemctl reset-failed 'voldbrick@*.service'
 	systemctl disable --quiet voldmgmt.service voldbrick@.service
 fi
 
