@@ -62,7 +62,7 @@ def main():
         assert "node3" not in node1.output("gluster volume info vol")
         check_files(node1)
 
-        node3.output("rm -r /srv/brick")
+        node3.until("rm -r /srv/brick")  # It is write-protected until the removed brick has stopped.
         assert play(node1) == 1
         node3.power_off()
         assert play(node1) == 0

@@ -123,6 +123,7 @@ def snapshots_on_a_full_or_damaged_disk_are_noticed(cluster, prometheus):
     cluster.change("snapshot", "delete", "kept@large")
     await_value("missed", lambda: prometheus.query("voldfs_cluster_snapshot_schedule_missed > 0"), [], 30 + WAIT_S)
     cluster.change("snapshot", "create", "lost", "kept", "no-timestamp")
+    cluster.change("volume", "set", "kept", "brick.write-protect", "off")
     for layer in disk.glob("brick/.voldfs/past/[0-9]*"):
         shutil.rmtree(layer)
     prometheus.await_alert("VoldfsSnapshotBroken", volume="kept")

@@ -32,6 +32,7 @@ from harness.mounts import Mount  # noqa: E402
 from upgrade import growth, logs, nested_quotas, quotas, rebalance, replication, snapshots, tree  # noqa: E402
 
 WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
+UNPROTECTED = Path("/run/unprotected")  # a bind mount of WORK, which leaves out the bricks' write protection
 RECORD = WORK / "record.json"
 OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
 # A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
@@ -90,10 +91,12 @@ def fill_quarantine(cluster, mount):
     replication.make_primary(cluster, cluster.first)
     (mount.path / "rots").write_bytes(SOUND)
     run("sync", mount.path / "rots")
-    copy = cluster.nodes[1].brick / "rots"
+    run("mount", "--mkdir", "--bind", WORK, UNPROTECTED)
+    copy = UNPROTECTED / cluster.nodes[1].brick.name / "rots"
     before = copy.stat()
     copy.write_bytes(ROTTEN)
     os.utime(copy, ns=(before.st_atime_ns, before.st_mtime_ns))
+    run("umount", UNPROTECTED)
     cluster.first.ctl("volume", "heal", VOLUME, "verify")
     eventually(lambda: expect("the quarantine", [entry["state"] for entry in quarantined(cluster)], ["settled"]))
     replication.await_health(cluster)

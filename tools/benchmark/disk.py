@@ -48,7 +48,7 @@ class Disk:
                 return entry.stat().st_ino != own
             return True
 
-        machine.unmount(self.directory)
+        machine.unmount(self.directory, "--recursive")  # a killed brick leaves its write protection mounted
         machine.wait_for(f"the end of the file system of {self.directory}", is_gone)
 
     def cut_power(self) -> None:

@@ -138,9 +138,9 @@ def drop_caches():
         file.write("3")
 
 
-def unmount(directory: str) -> None:
+def unmount(directory: str, *flags: str) -> None:
     """Tries until nobody is inside: a closed file's last reply may still be on its way."""
-    wait_for(f"unmounting {directory}", lambda: subprocess.run(["umount", directory], check=False, capture_output=True).returncode == 0)
+    wait_for(f"unmounting {directory}", lambda: subprocess.run(["umount", *flags, directory], check=False, capture_output=True).returncode == 0)
 
 
 def fork_into_namespaces():
