@@ -1,10 +1,13 @@
 #!/usr/bin/python3 -B
 """check_disks.py BUILD CHECK: a managed volume on disks that fail, fill up or differ."""
 
+import contextlib
+import ctypes
 import errno
 import os
 import re
 import signal
+import struct
 import sys
 import tempfile
 import time
@@ -190,6 +193,27 @@ def last_copies(build, work):
     expect("the healed copy", (second.brick / "file").read_bytes(), b"new")
 
 
+@contextlib.contextmanager
+def refused_opens(path):
+    """Makes each open of the file fail with EPERM, as a virus scanner would. See fanotify(7)."""
+    class_content, mark_add, open_permission, deny, at_cwd = 4, 1, 0x10000, 2, -100
+    libc = ctypes.CDLL(None, use_errno=True)
+    group = libc.fanotify_init(class_content, os.O_RDONLY)
+    marked = libc.fanotify_mark(group, mark_add, ctypes.c_uint64(open_permission), at_cwd, bytes(path))
+    expect(f"the result of fanotify_mark (errno {ctypes.get_errno()})", marked, 0)
+    scanner = os.fork()
+    while scanner == 0:
+        for *_, opened, _ in struct.iter_unpack("IBBHQii", os.read(group, 4096)):
+            os.write(group, struct.pack("iI", opened, deny))
+            os.close(opened)
+    os.close(group)
+    try:
+        yield
+    finally:
+        os.kill(scanner, signal.SIGKILL)
+        os.waitpid(scanner, 0)
+
+
 def verifications(build, work):
     site = Site(build, work)
 
@@ -198,7 +222,8 @@ def verifications(build, work):
         expect(f"whether the metrics have {wanted}", bool(re.search(f"^voldfs_replica_{wanted}$", said, re.M)), True)
 
     replication.make_primary(site.cluster, site.first)
-    (site.mount.path / "dir/covered").mkdir(parents=True)
+    (site.mount.path / "dir").mkdir()
+    (site.mount.path / "dir/refused").write_bytes(CONTENT)
     (site.mount.path / "later").write_bytes(CONTENT)
     site.remount()
     long_ago = int(time.time()) - 41 * 86400
@@ -208,14 +233,13 @@ def verifications(build, work):
     expect_metric(f"verified_timestamp_seconds.* {long_ago}")
 
     # An error that is no damage leaves one inode out.
-    covered, later = site.nodes[1].brick / "dir/covered", site.nodes[2].brick / "later"
-    run("mount", "-t", "tmpfs", "tmpfs", covered)
-    later.write_bytes(CONTENT.upper())
-    site.verify()
+    later = site.nodes[2].brick / "later"
+    with refused_opens(site.nodes[1].brick / "dir/refused"):
+        later.write_bytes(CONTENT.upper())
+        site.verify()
     expect("the copy behind the error", later.read_bytes(), CONTENT)
     site.expect_said("doctor", "was not verified to the end. It has left out /dir")
     eventually(lambda: expect_metric("verification_failing.* 1"))
-    run("umount", covered)
     site.verify()
     eventually(lambda: expect_metric("verification_failing.* 0"))
     site.expect_said("doctor", r"\A(?!.*(verified|overdue|swept))")

@@ -151,6 +151,7 @@ def check_dead_bricks(node1, node2):
 
 def check_one_too_many(node):
     node.output(f"for n in $(seq {256 - len(names(node, 'vol'))}); do {CTL} create n$n vol || exit; done")
+    node.output("touch /mnt/later")  # A restore that has nothing to do takes no snapshot.
     for command in ("create more vol", "restore vol@a"):
         refused(node, command, "at most 256")
     assert len(answer(node, "delete volume vol")["snapshots"]) == 256

@@ -201,6 +201,11 @@ void MgmtNodes::create_volume(const std::string& name) {
   EXPECT_NE(run(nodes_[0], arguments).find("volume create: " + name + ": success"), std::string::npos);
 }
 
+void MgmtNodes::take_brick_away(const fs::path& brick, const fs::path& to) {
+  EXPECT_TRUE(lift_write_protection(brick));
+  fs::rename(brick, to);
+}
+
 bool MgmtNodes::all_see(const std::string& volumes) const {
   for (const Node& node : nodes_) {
     const Output output = ctl(node, {"volume", "list"});

@@ -71,6 +71,8 @@ class MgmtNodes : public testing::Test {
   static std::string spec(const Node& node, const std::string& brick) { return node.address + ":" + node.brick(brick); }
   void create_volume(const std::string& name);  // with a brick NAME-brick on each node
   bool all_see(const std::string& volumes) const;
+  // Takes a directory from its path as the loss of its disk would, even if it is write-protected.
+  static void take_brick_away(const fs::path& brick, const fs::path& to);
   static pid_t brick_pid(const std::string& brick);  // 0: it is down
 
   std::string logs() const;  // of all processes

@@ -9,8 +9,10 @@
 #include <cstring>
 #include <functional>
 
+#include "brick/base/disk/brick_processes.h"
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/write_protection.h"
+#include "brick/base/system_call.h"
 #include "brick/replica/log/journal.h"
 #include "brick/replica/view/voter.h"
 #include "brick/store/disk/boot.h"
@@ -373,8 +375,9 @@ namespace {
 Explained<std::unique_ptr<BrickScan>> read_brick(const std::string& path, bool is_locked) {
   auto scan = std::make_unique<BrickScan>();
   scan->path = path;
-  // A brick that has crashed is still protected.
-  auto root = open_underneath_protection(path);
+  // A brick that has crashed is still protected. The protection of one that runs is left alone.
+  auto root = !is_locked && process_of_brick(path) ? open_result(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC))
+                                                   : open_underneath_protection(path);
   if (!root) return explain(path + " cannot be opened: " + std::strerror(root.error().code) + ".");
   scan->root = std::move(*root);
   scan->dot.reset(::openat(scan->root.get(), ".voldfs", kOpenDirectory));

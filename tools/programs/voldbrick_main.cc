@@ -25,6 +25,7 @@
 #include "brick/base/config/volume_options.h"
 #include "brick/base/descriptors.h"
 #include "brick/base/disk/brick_processes.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/write_protection.h"
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
@@ -102,10 +103,21 @@ bool is_address_literal(const std::string& host) {
   return voldfs::is_ipv6_address(host) || ::inet_aton(host.c_str(), &address) != 0;
 }
 
+int unprotect() {
+  if (voldfs::process_of_brick(FLAGS_path)) return 0;
+  const auto lifted = voldfs::lift_write_protection(FLAGS_path);
+  if (lifted) return 0;
+  std::fprintf(stderr, "voldbrick: the write protection of %s cannot be lifted: %s. Run this as root.\n",
+               FLAGS_path.c_str(), std::strerror(lifted.error().code));
+  return kExitRefused;
+}
+
 int refuse(const std::string& sentence) {
   if (FLAGS_log_file.empty() && !voldfs::is_read_by_journal())
     std::fprintf(stderr, "voldbrick: %s\n", sentence.c_str());
   else spdlog::error("brick_refused reason={}", sentence);
+  // A disk that takes no writes needs no protection, and has to be unmounted for its repair.
+  if (voldfs::is_write_protected(FLAGS_path) && voldfs::disk_health(FLAGS_path) != voldfs::DiskHealth::kOk) unprotect();
   return kExitRefused;
 }
 
@@ -307,15 +319,6 @@ int serve_replica(const voldfs::server::BrickServerOptions& options, const sigse
   ::sd_notify(0, "STOPPING=1");
   (*replica)->stop();
   return 0;
-}
-
-int unprotect() {
-  if (voldfs::process_of_brick(FLAGS_path)) return 0;
-  const auto lifted = voldfs::lift_write_protection(FLAGS_path);
-  if (lifted) return 0;
-  std::fprintf(stderr, "voldbrick: the write protection of %s cannot be lifted: %s. Run this as root.\n",
-               FLAGS_path.c_str(), std::strerror(lifted.error().code));
-  return kExitRefused;
 }
 
 }  // namespace

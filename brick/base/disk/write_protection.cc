@@ -123,6 +123,15 @@ Result<unique_fd> open_underneath_protection(const std::string& path) {
   return directory;
 }
 
+unique_fd open_parent_in_brick(int root, int dir) {
+  unique_fd parent(::openat(dir, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  struct stat found {};
+  struct stat top {};
+  if (!parent || ::fstat(parent.get(), &found) != 0 || ::fstat(root, &top) != 0) return {};
+  if (found.st_dev != top.st_dev || found.st_ino != top.st_ino) return parent;
+  return unique_fd(::openat(root, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+}
+
 std::string directory_for_trials(const std::string& path) {
   const std::string parent = path + "/..";
   struct stat own {};

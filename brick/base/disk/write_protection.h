@@ -23,6 +23,9 @@ Result<void> lift_write_protection(const std::string& path);
 // Opens the directory with O_RDONLY, so that its files can be changed even if it is protected. It stays protected. The
 // exception is a directory that is a mount point itself, whose protection has to be lifted for a moment.
 Result<unique_fd> open_underneath_protection(const std::string& path);
+// Opens ".." of `dir` with O_RDONLY, or sets errno. The brick has to use this function, because the kernel takes ".."
+// from a child of `root` onto the protection.
+unique_fd open_parent_in_brick(int root, int dir);
 // A directory on the same file system in which a trial may create a file. That is `path`, or its parent if `path` is
 // protected.
 std::string directory_for_trials(const std::string& path);

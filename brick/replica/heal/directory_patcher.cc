@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/base/id.h"
 #include "brick/replica/heal/inode_path.h"
 
@@ -138,7 +139,7 @@ Result<void> DirectoryPatcher::move_directory(const InodeKey& key, int inode, in
 
 Result<DirectoryPatcher::Origin> DirectoryPatcher::prepare_move(const InodeKey& key, int dir) {
   if (key <= store::kDotKey) return fail(EBUSY);
-  unique_fd parent(::openat(dir, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  unique_fd parent = open_parent_in_brick(tree_.root(), dir);
   if (!parent) return fail_errno();
   auto name = name_in_parent(tree_, parent.get(), dir);
   if (!name) return fail(name.error());

@@ -139,7 +139,7 @@ DamageResponse::Action DamageResponse::seek_reader(Occasion occasion, const Item
       marks[other] = Mark::kNone;
       break;
     }
-    return std::vector{Judged{{item.inode}, marks}};
+    return std::vector{Judged{{item.inode, {}, std::vector<Evidence>(voters.size())}, marks}};
   });
 }
 

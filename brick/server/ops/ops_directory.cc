@@ -44,7 +44,7 @@ Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBod
   auto xattrs = store::export_xattrs((*dir)->fd(), call.store.has_moves());
   if (!xattrs) return fail(xattrs.error());
   // The name that it has here; a directory outside of the tree has none.
-  const auto place = store::find_place(**dir);
+  const auto place = store::find_place(call.store, **dir);
   const auto in_tree = lies_in_tree(place);
   if (!in_tree) return fail(in_tree.error());
   if (*in_tree) call.reply.name = place->name;
@@ -55,11 +55,12 @@ Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBod
 
 // kMaterialize of a directory that is here, for the brick that is to have it, or something below it (`is_way`).
 // Nothing: it lies outside of the tree.
-Result<std::vector<std::byte>> request_copy(const store::Directory& dir, uint16_t ordinal, bool is_way) {
+Result<std::vector<std::byte>> request_copy(const store::Store& store, const store::Directory& dir, uint16_t ordinal,
+                                            bool is_way) {
   std::vector<std::byte> request;
   const auto entry = store::describe_directory(dir);
   if (!entry) return fail(entry.error());
-  const auto place = store::find_place(dir);
+  const auto place = store::find_place(store, dir);
   const auto in_tree = lies_in_tree(place);
   if (!in_tree) return fail(in_tree.error());
   if (!*in_tree) return request;
@@ -80,7 +81,7 @@ Result<std::vector<std::byte>> request_path(store::Store& store, const Id& id, u
   for (size_t i = 0; i < count && next != kRootId; ++i) {
     const auto dir = store.directories().find(next);
     if (!dir) return path;
-    auto request = request_copy(**dir, ordinal, i != 0);
+    auto request = request_copy(store, **dir, ordinal, i != 0);
     if (!request) return request;
     if (request->empty() || path.size() + request->size() > kPathBytesMax) return path;
     path.insert(path.begin(), request->begin(), request->end());

@@ -53,7 +53,7 @@ void append_quota_place(store::Store& store, const Id& id, std::vector<std::byte
   if (!dir && dir.error().is_errno()) told.presence = wire::QuotaPresence::kUnreadable;
   if (dir) {
     const wire::DirRecord record = (*dir)->record();
-    if (const auto place = store::find_place(**dir); place && store::parent_id_of(*place) == record.parent)
+    if (const auto place = store::find_place(store, **dir); place && store::parent_id_of(*place) == record.parent)
       name = place->name;
     const auto presence = record.role & wire::kRoleHome ? wire::QuotaPresence::kHome : wire::QuotaPresence::kCopy;
     told = {record.parent, record.subdirectories, presence, static_cast<uint16_t>(name.size())};

@@ -67,7 +67,7 @@ Result<void> place_backup(Store& store, int from, const std::string& entry, cons
 Result<bool> rename_backup(Store& store, const Directory& dir, const Id& parent, const std::string& name) {
   if (auto named = wire::check_name(name); !named) return fail(named.error());
   std::lock_guard outside(store.outside());
-  auto at = find_place(dir);
+  auto at = find_place(store, dir);
   if (!at) return fail(at.error());
   const auto in_tree = is_in_tree(*at);
   if (!in_tree) return fail(in_tree.error());
@@ -82,7 +82,7 @@ Result<void> join_tree(Store& store, const DirectoryPtr& dir, const Id& parent, 
     if (auto moved = move_directory(store, dir, parent, name, Id{}, nullptr); !moved) return fail(moved.error());
   }
   std::lock_guard outside(store.outside());
-  auto at = find_place(*dir);
+  auto at = find_place(store, *dir);
   if (!at) return fail(at.error());
   const auto in_tree = is_in_tree(*at);
   if (!in_tree) return fail(in_tree.error());

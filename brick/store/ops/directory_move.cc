@@ -34,7 +34,7 @@ Result<void> take_stubs_place(Store& store, PhysicalPlace place, Directory& dir,
                               const std::string& name, const Id& home_brick) {
   if (!is_parked(store, place)) {
     if (auto parked = park(store, place.parent.get(), place.name, dir.id().hex()); !parked) return parked;
-    auto found = find_place(dir);
+    auto found = find_place(store, dir);
     if (!found) return fail(found.error());
     place = std::move(*found);
   }
@@ -123,7 +123,7 @@ Result<void> untangle(Store& store, const Directory& above, const DirectoryPtr& 
   RootScope scope;
   DirectoryPtr at = below;
   for (size_t depth = 0; depth < kDepthMax; ++depth) {
-    auto place = find_place(*at);
+    auto place = find_place(store, *at);
     if (!place) return fail(place.error());
     const auto found = parent_of(store, *place);
     if (!found) return fail(found.error());
@@ -166,7 +166,7 @@ Result<void> note_off_hash(Directory& dir, bool off_hash) {
 Result<bool> has_another_name(Store& store, const Directory& dir, const Id& parent, const std::string& name,
                               const Id& txn) {
   if (dir.record().txn != txn && store.settled_txns().contains(txn, dir.id())) return true;
-  auto place = find_place(dir);
+  auto place = find_place(store, dir);
   if (!place) return fail(place.error());
   const auto found = parent_of(store, *place);
   if (!found) return fail(found.error());
@@ -185,7 +185,7 @@ Result<bool> move_directory(Store& store, const DirectoryPtr& dir, const Id& par
   if (auto named = check_new_name(**to, name); !named) return fail(named.error());
   RootScope scope;
   for (int tries = 0; tries < kMoveTries; ++tries) {
-    auto place = find_place(*dir);
+    auto place = find_place(store, *dir);
     if (!place) return fail(place.error());
     const auto found = parent_of(store, *place);
     if (!found) return fail(found.error());

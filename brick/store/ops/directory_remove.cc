@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/write_protection.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -99,7 +100,7 @@ Result<void> remove_at(Store& store, const DirectoryPtr& target, int parent, con
 
 // Removes the directory as above, wherever it lies.
 Result<void> remove_anywhere(Store& store, const DirectoryPtr& target) {
-  const auto place = find_place(*target);
+  const auto place = find_place(store, *target);
   if (!place) return fail(place.error());
   // A rename has not moved it yet.
   const auto counter = counts_where_it_lies(target->record()) ? parent_of(store, *place) : DirectoryPtr();
@@ -125,7 +126,7 @@ Result<NameLocks::Guard> lock_name_and_place(Store& store, const Directory& pare
   if (!(target.record().role & wire::kRoleOffHash) || target.removed())
     return store.name_locks().name(parent.id(), name);
   for (int tries = 0; tries < kPlaceTries; ++tries) {
-    const auto place = find_place(target);
+    const auto place = find_place(store, target);
     if (!place) return fail(place.error());
     const auto above = parent_id_of(*place);
     if (!above) return fail(above.error());
@@ -255,7 +256,7 @@ Result<void> cancel_removal(const DirectoryPtr& target, const wire::RmdirBody& b
 // Those that were here only as the way to what has gone: upwards from there.
 void drop_way(Store& store, DirectoryPtr skeleton) {
   while (skeleton && skeleton->record().role == wire::kRoleSkeleton) {
-    const auto place = find_place(*skeleton);
+    const auto place = find_place(store, *skeleton);
     const auto above = place ? get_id(place->parent.get()) : fail(place.error());  // none: it is parked
     const auto dropped = drop_empty_skeleton(store, skeleton);
     if (!dropped) spdlog::warn("skeleton_stays directory={} error={}", skeleton->id().hex(), dropped.error().code);
@@ -267,7 +268,7 @@ void drop_way(Store& store, DirectoryPtr skeleton) {
 // With the parent locked too, for its times are put back.
 Result<void> remove_where_it_lies(Store& store, const DirectoryPtr& target, DirectoryPtr& above) {
   for (int tries = 0; tries < kPlaceTries; ++tries) {
-    auto place = find_place(*target);
+    auto place = find_place(store, *target);
     if (!place) return target->removed() ? Result<void>() : fail(place.error());
     const auto in_tree = is_in_tree(*place);
     const auto parent = in_tree ? parent_of(store, *place) : fail(in_tree.error());
@@ -342,7 +343,7 @@ Result<bool> drop_empty_skeleton(Store& store, const DirectoryPtr& dir) {
   const auto is_skeleton = [&dir] { return dir->record().role == wire::kRoleSkeleton; };
   if (!is_skeleton()) return false;
   RootScope scope;
-  auto place = find_place(*dir);
+  auto place = find_place(store, *dir);
   if (!place) return dir->removed() ? Result<bool>(true) : fail(place.error());
   auto parent_id = get_id(place->parent.get());  // none: it is parked
   auto parent = parent_id ? store.directories().find(*parent_id) : Result<DirectoryPtr>(nullptr);
@@ -392,12 +393,12 @@ Result<std::string> name_in(int parent, ino_t inode) {
 
 }  // namespace
 
-Result<PhysicalPlace> find_place(const Directory& dir) {
+Result<PhysicalPlace> find_place(const Store& store, const Directory& dir) {
   for (int i = 0; i < kPlaceTries; ++i) {
     auto name = name_by_path(dir.fd());
     if (!name && name.error().code != ENAMETOOLONG) return fail(name.error());
     PhysicalPlace place;
-    place.parent.reset(openat(dir.fd(), "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    place.parent = open_parent_in_brick(store.root(), dir.fd());
     if (!place.parent) return fail_errno();
     struct stat here, there;
     if (fstat(dir.fd(), &here) != 0) return fail_errno();

@@ -39,7 +39,7 @@ struct PhysicalPlace {
   unique_fd parent;
   std::string name;
 };
-Result<PhysicalPlace> find_place(const Directory& dir);
+Result<PhysicalPlace> find_place(const Store& store, const Directory& dir);
 bool is_parked(const Store& store, const PhysicalPlace& place);
 // The id of the directory above the place. None: the place is in .voldfs.
 Result<Id> parent_id_of(const PhysicalPlace& place);

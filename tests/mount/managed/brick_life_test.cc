@@ -166,7 +166,7 @@ TEST_F(BrickLifeFault, MissingDirectory_IsSaidAndNotMade) {
       wait_until(kDeadlineMs, [&] { return read_text(brick_conf(0, "vol")).find("--init") == std::string::npos; }));
   const fs::path at = brick(0, "vol"), away = at.string() + ".away";
   ::kill(pid(0), SIGKILL);
-  fs::rename(at, away);
+  take_brick_away(at, away);
   EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
     return ctl(nodes_[1], {"volume", "status", "vol"}).out.find("is missing. Is its disk mounted?") !=
            std::string::npos;
@@ -198,7 +198,7 @@ TEST_F(BrickLifeFault, DiskLost_EmptyBrickGetsBackWhatTheOtherKnows) {
   }
   const std::string at = brick(0, "vol");
   const pid_t served = pid(0);
-  fs::rename(at, top_ + "/lost");  // where the fixture checks no bricks
+  take_brick_away(at, top_ + "/lost");  // where the fixture checks no bricks
   fs::create_directory(at);
   ::kill(served, SIGKILL);
   const std::string command = "voldctl brick init --path=" + at + " --map=" + nodes_[0].state() + "/maps/vol.json";
@@ -266,7 +266,7 @@ TEST_F(BrickLifeFault, DiskAwayOverTwoRestores_BrickTakesTheMap) {
       wait_until(kDeadlineMs, [&] { return read_text(brick_conf(0, "vol")).find("--init") == std::string::npos; }));
   const fs::path at = brick(0, "vol"), away = at.string() + ".away";
   ::kill(pid(0), SIGKILL);
-  fs::rename(at, away);
+  take_brick_away(at, away);
   run(nodes_[1], {"backup", top_ + "/backup"});
   for (int i = 0; i < 2; ++i) run(nodes_[1], {"restore", top_ + "/backup"});
   fs::rename(away, at);
@@ -286,7 +286,7 @@ TEST_F(BrickLifeFault, UnderSystemd_DiskIsNotMounted_IsSaidOnceAndWaitedFor) {
   kill_node(nodes_[0]);
   ::kill(pid(0), SIGKILL);
   ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return pid(0) == 0; }));
-  fs::rename(at, away);
+  take_brick_away(at, away);
 
   const std::string socket = top_ + "/notify", log = nodes_[0].dir + "/log/brick-" + brick_id(0, "vol") + ".log";
   const unique_fd notified(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));

@@ -38,7 +38,7 @@ TEST_F(MgmtProgress, Start_BrickDoesNotCome_IsSaidOnATerminalAlone) {
   create_volume("vol");
   run(node, {"volume", "start", "vol"});
   run(node, {"volume", "stop", "vol"});
-  fs::rename(node.brick("vol-brick"), node.brick("elsewhere"));
+  take_brick_away(node.brick("vol-brick"), node.brick("elsewhere"));
   const std::string person = top_ + "/person", program = top_ + "/program", json = top_ + "/json";
   const pid_t waiting = on_terminal(node, "volume start vol force", person),
               silent = on_terminal(node, "--mode=script volume start vol force", program),

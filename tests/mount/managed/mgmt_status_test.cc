@@ -75,7 +75,7 @@ TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   // A brick whose disk is not there.
   const std::string brick = nodes_[1].brick("vol-brick");
   ::kill(process_of_brick(brick).value_or(0), SIGKILL);
-  fs::rename(brick, brick + ".away");
+  take_brick_away(brick, brick + ".away");
   EXPECT_TRUE(eventually([&] { return has(findings(nodes_[0], "directory is missing"), "Mount its disk"); }));
   fs::create_directories(brick);
   EXPECT_TRUE(eventually([&] { return has(findings(nodes_[0], "the directory is not a brick"), "right disk"); }));

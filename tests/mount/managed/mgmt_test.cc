@@ -58,7 +58,7 @@ TEST_F(MgmtFaultTest, One_DirectoryGoneBeforeTheBrickIsMade_IsSaidAndNotMadeAgai
     return eventually([&] { return status().find(what) != std::string::npos; });
   };
   EXPECT_TRUE(says("ended with status 1")) << status();
-  fs::rename(brick, away);
+  take_brick_away(brick, away);
   EXPECT_TRUE(says("is missing. Is its disk mounted?")) << status();
   EXPECT_FALSE(fs::exists(brick));
   fs::create_directory(brick);  // the mount point

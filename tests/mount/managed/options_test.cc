@@ -79,7 +79,7 @@ TEST_F(OptionsFault, ClientOnBrickDownAndTimeout_AreHeededByMounts) {
   const auto cached = [&] { return read_text(top_ + "/cache/vol.json"); };
   // A brick whose disk has gone is not started again.
   const fs::path at = brick(1, "vol"), away = at.string() + ".away";
-  fs::rename(at, away);
+  take_brick_away(at, away);
   ::kill(brick_pid(away), SIGKILL);
   set("client.brick-down-timeout", "2");
   ASSERT_TRUE(wait_until(kDeadlineMs,

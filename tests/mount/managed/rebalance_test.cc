@@ -81,7 +81,7 @@ class RebalanceFault : public ManagedVolume {
   fs::path lose(size_t node) const {
     fs::path away = top_ + "/lost" + std::to_string(node);
     const pid_t server = pid(node);
-    fs::rename(brick(node, "vol"), away);
+    take_brick_away(brick(node, "vol"), away);
     EXPECT_TRUE(server != 0 && ::kill(server, SIGKILL) == 0);
     EXPECT_TRUE(eventually([&] { return !process_of_brick(away); }));
     return away;
@@ -196,7 +196,7 @@ TEST_F(RebalanceFault, TooLittleRoom_IsRefused) {
   volume("stop");
   in(top_, "umount small");
   for (size_t node = 0; node < 2; ++node)  // the fixture would miss the third brick
-    fs::rename(brick(node, "vol"), top_ + "/unchecked" + std::to_string(node));
+    take_brick_away(brick(node, "vol"), top_ + "/unchecked" + std::to_string(node));
 }
 
 TEST_F(RebalanceFault, ReplacedBrick_ThatIsUp_HandsOverItsFiles_AndGoesByItself) {

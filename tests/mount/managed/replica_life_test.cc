@@ -117,7 +117,7 @@ class ReplicaLifeFault : public ManagedVolume {
   Json third_port() const { return attempt("map vol").json().at("bricks").at(0).at("replicas").at(2).at("port"); }
   std::string put_aside(const std::string& directory) {
     std::string aside = top_ + "/aside" + std::to_string(++asides_);
-    fs::rename(directory, aside);
+    take_brick_away(directory, aside);
     return aside;
   }
   // The brick's disk goes away, so that it is not started again. Returns where it is now.
@@ -136,6 +136,7 @@ using ReplicaLifeFaultSlow = ReplicaLifeFault;
 TEST_F(ReplicaLifeFault, DamagedCopy_IsRepairedAndTold_AndItsEntryIsListedAndDiscardedWithoutManagement) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
   EXPECT_THAT(volume("quarantine vol"), HasSubstr("No replica that answers has anything"));
+  volume("set vol brick.write-protect off");
   in(path("1:a"), "echo rot > a/f2");
   in(mnt_, "echo more >> a/f2");
   tree_ = tree(mnt_);

@@ -111,6 +111,18 @@ TEST_P(WriteProtectionFault, KilledBrick_LosesItsProtection_WhenItIsStopped) {
   EXPECT_EQ(mounts_of_disk(), "1\n");
 }
 
+// The brick finds the parent of such a directory by "..", which leads onto the protection.
+TEST_P(WriteProtectionFault, DirectoriesAtTheTop_AreMovedAndRemoved) {
+  run(nodes_[0], {"volume", "add-brick", "vol", spec(nodes_[1], "added"), "force"});
+  sh("cd " + mnt_.string() + " && for i in $(seq 20); do mkdir -p a$i/b && touch a$i/f a$i/b/f && mv a$i/b b$i && " +
+     "mv a$i b$i/a && rm -r b$i || exit; done");
+  EXPECT_EQ(sh("ls " + mnt_.string()), "dir\n");
+  unmount(mnt_);
+  run(nodes_[0], {"volume", "stop", "vol"});
+  EXPECT_EQ(run_program({"voldcheck", brick_, nodes_[1].brick("added")}).code, 0);
+  take_brick_away(nodes_[1].brick("added"), top_ + "/checked");
+}
+
 TEST_P(WriteProtectionFault, UnmountedByHand_IsTold) {
   ASSERT_TRUE(lift_write_protection(brick_));
   EXPECT_THAT(ctl(nodes_[1], {"volume", "status", "vol"}).out, HasSubstr("somebody has unmounted it"));

@@ -49,7 +49,7 @@ std::string brick_detail(const Json& brick, const status::Brick& live, const std
   text += field("Online", online_word(live));
   text += field("Pid", pid_of(live));
   if (!role.empty()) text += field("Role", role);
-  if (live.online) text += field("Write Protection", *live.write_protected ? "on" : "off");
+  if (live.write_protected.has_value()) text += field("Write Protection", *live.write_protected ? "on" : "off");
   if (live.since.has_value()) text += field("Up Since", time_text(*live.since) + " UTC");
   if (live.total_bytes.has_value()) {
     text += field("Disk Space Free", bytes_text(*live.free_bytes));
@@ -78,7 +78,7 @@ std::string ignored_rules_text(const Json& volume, const status::Brick& live) {
 }  // namespace
 
 bool wants_write_protection(const Json& map) {
-  const Id volume = Id::parse(map.at("volume").at("id").get<std::string>()).value_or(Id{});
+  const Id volume = Id::parse(map.value(Json::json_pointer("/volume/id"), "")).value_or(Id{});
   return voldfs::wants_write_protection(volume, map.value("options", OptionValues()));
 }
 

@@ -38,6 +38,8 @@ class Heal : public HealFixture {
 };
 
 TEST_F(Heal, InodesWithoutKeysOnBothSides_TargetBecomesACopy) {
+  for (const JournaledTree* each : {&source, &target})
+    each->tree().ctimes().watch_from({INT64_MAX, 0});  // as if all of this were from before the set
   std::filesystem::create_directories(source.path("a/b/c"));
   source.overwrite("a/b/c/file", 100'000, "adopted");
   std::filesystem::create_hard_link(source.path("a/b/c/file"), source.path("link"));

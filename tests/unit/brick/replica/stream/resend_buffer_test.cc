@@ -2,9 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/stream/record.h"
-#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

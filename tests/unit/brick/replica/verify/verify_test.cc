@@ -104,7 +104,9 @@ TEST_F(Verification, WrongByteInDataOrInAHole_IsFoundAndRepaired) {
 TEST_F(Verification, WrongAttributesAndEntries_AreFoundAndRepaired) {
   ASSERT_EQ(::chmod(target.path("dir/file").c_str(), 0600), 0);
   target.overwrite("surplus", 0, "x");
-  EXPECT_EQ(run(), "/ entries { 0, 1, 0 }\n/dir/file attributes { 0, 1, 0 }\n");
+  EXPECT_EQ(run(), "/ attributes { 0, 1, 0 }\n/dir/file attributes { 0, 1, 0 }\n");
+  EXPECT_FALSE(std::filesystem::exists(target.path("surplus")));
+  EXPECT_EQ(target.quarantine().summary().disputed.entries, 1);
   repair_target();
   std::filesystem::remove(target.path("dir/file"));
   EXPECT_EQ(run(), "/dir entries { 0, 1, 0 }\n/dir/file data { 0, 1, 0 }\n");
