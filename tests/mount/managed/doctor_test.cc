@@ -86,7 +86,7 @@ TEST_F(DoctorTest, Attributes_NotSupportedOrLost) {
   const Output unseeing = shell("setpriv --bounding-set=-sys_admin voldctl --run-dir=" + node.dir +
                                 "/run --state-dir=" + node.state() + " --conf-dir=" + node.conf() + " doctor");
   EXPECT_THAT(unseeing.out, HasSubstr("the attributes of its root cannot be read without CAP_SYS_ADMIN"));
-  run(nodes_[0], {"volume", "set", "vol", "brick.write-protect", "off"});
+  ASSERT_EQ(run_program({"voldbrick", "--unprotect", "--path=" + brick()}).code, 0);
   ASSERT_EQ(::removexattr(brick().c_str(), "trusted.voldfs.id"), 0);
   EXPECT_THAT(findings(nodes_[0]), AllOf(HasSubstr("attributes: "), HasSubstr("its root has lost its attributes"),
                                          HasSubstr("rsync -aHAX")));

@@ -83,6 +83,7 @@ TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   fs::rename(brick + ".away", brick);
   ASSERT_TRUE(eventually([&] { return process_of_brick(brick).has_value(); }));
   // Another cluster's sibling of the map.
+  run(nodes_[0], {"volume", "set", "vol", "brick.write-protect", "off"});
   auto map = dht::VolumeMap::parse(run(nodes_[0], {"volume", "map", "vol"}));
   ASSERT_TRUE(map) << map.error();
   map->incarnation = map->parent_incarnation = Id::random();
