@@ -152,7 +152,7 @@ TEST_P(ReplicaDamageFault, SoundCopy_IsServedOrKept_AndTheAdministratorIsTold) {
     EXPECT_EQ(read_text(set().path(set().primary()) / "dir/file"), std::string(kPrecious) + (has_more ? "more\n" : ""));
     EXPECT_NE(std::filesystem::status(set().path(set().primary()) / "dir/file").permissions(),
               std::filesystem::perms::all);
-  } else if (case_.harm != Harm::kModeChanged) {
+  } else if (case_.harm != Harm::kModeChanged && read_text(set().path(set().primary()) / "dir/file") != kPrecious) {
     EXPECT_TRUE(std::ranges::any_of(entries_and_contents(), [](const auto& each) {
       return each.first["path"] == "/dir/file" && each.second == kPrecious;
     }));

@@ -89,9 +89,8 @@ def refuse_bad_commands(node: Node) -> None:
 
 def verify_and_repair(node2: Node, node3: Node) -> None:
     node3.output("echo right >/srv/mnt/file")
-    volume(node3, "set vol brick.write-protect off")
+    node2.output("umount --lazy /srv/b")  # the write protection; no voldmgmt runs that could turn it off
     node2.output("touch -r /srv/b/file /run/time; echo wrong >/srv/b/file; touch -r /run/time /srv/b/file")
-    volume(node3, "set vol brick.write-protect on")
     volume(node3, "heal vol verify")
     node2.until("grep -q right /srv/b/file")
     await_state(node3, "healthy")
