@@ -83,6 +83,74 @@ def check_names_of_two_volumes(node):
     refused(node, "diff plain@both vol@both", "one volume")
     for empty in ("delete volume ''", "delete @both"):
         refused(node, empty, "does not exist")
+    node.output("touch /mnt/later")  # A restore asks only if it has something to do.
+    for command in ("delete all", "restore vol@both"):
+        says(node, "echo n | voldctl snapshot " + command, 1, "nothing was changed")
+    node.output("rm /mnt/later")
+    assert list(answer(node, "diff tuesday both")["volumes"]) == ["vol"]
+    node.output("voldctl -y volume stop plain")
+    assert not answer(node, "list", 3)["about"]["complete"]
+    refused(node, "delete both", "VOLUME@NAME")
+    node.output(CTL + "delete vol@both && voldctl volume start plain")
+    assert names(node, "plain") == ["both"] and "both" not in names(node, "vol")
+
+
+def check_without_management(node):
+    node.output("cd /mnt && mkdir \"it's\" && cd \"it's\" && seq 100000 >gone && echo 1 >edited && touch old")
+    older = answer(node, "create older vol")["snapshot"]["name"]
+    assert re.fullmatch(r"older_GMT-[\d.]{10}-[\d.]{8}", older)
+    node.output(r"cd /mnt/it* && rm gone && echo 2 >edited && mv old renamed && mkdir $'new\xff' && touch ../outside")
+    node.output(CTL + "create newer vol no-timestamp")
+    changes = {each["path"]: each["change"] for each in answer(node, f"diff {older} newer")["changes"]}
+    assert changes == {"/it's/gone": "removed", "/it's/edited": "modified", "/it's/renamed": "renamed",
+                       r"/it's/new\xFF": "added", "/outside": "added"}, changes
+    assert "R /it's/old -> /it's/renamed\n" in node.output(f"{CTL} diff {older} newer")
+    refused(node, f"diff newer {older}", "older snapshot first")
+    nodes.eventually("the room is counted", lambda: answer(node, "status " + older)["snapshots"][0]["bytes"] > 500_000)
+
+    says(node, f"exec 3>>/mnt/it*/edited; {CTL} restore {older}", 1, "open for writing")
+    restored = node.run(f"{CTL} restore {older} \"/it's\"")
+    assert restored.returncode == 0, restored
+    node.output(f"cd /mnt/it* && diff -r . .snaps/{older} && test -e ../outside")
+    node.output(re.search("To undo it: (.*)", restored.stderr)[1] + " -y && diff -r /mnt /mnt/.snaps/newer")
+
+    assert "does not have" not in restored.stderr
+    says(node, f"{CTL} restore {older} /outside", 0, "does not have")
+    node.output(f"test ! -e /mnt/outside && {CTL} restore newer /outside && test -e /mnt/outside")
+
+    refused(node, "config vol keep 2x1h", "voldmgmt does not run")
+    assert answer(node, "list", 3)["snapshots"]
+    node.output(CTL + "delete volume vol")
+    assert names(node, "vol") == [] and names(node, "plain") == ["both"]
+
+
+def check_first_snapshot_in_outages(node1, node2):
+    node2.kill_daemon()
+    refused(node2, "create a plain", "first snapshot needs voldmgmt")
+    kill_brick(node2, "/srv/plain")
+    refused(node1, "create a plain", "node2:/srv/plain")
+    node2.start_daemon()
+    node1.until("voldctl status")
+    node1.output("voldfs node1:/plain /srv/mnt")
+    # A kernel without passthrough pins no file, and then nothing is tried.
+    writing = node1.run("for n in {1..30}; do exec {fd}>/srv/mnt/$n; done; "
+                        f"voldctl volume status plain --json | grep -q 'pinned_files.: [1-9]' && {CTL} create a plain")
+    assert writing.returncode == 1 and (not writing.stderr or "passthrough" in writing.stderr), writing
+    assert not is_turned_on(node1, "plain")
+
+
+def check_dead_bricks(node1, node2):
+    node1.output(f"{CTL} create a plain no-timestamp && {CTL} create a vol no-timestamp")
+    node2.kill_daemon()
+    for path in ("/srv/plain", "/srv/vol"):
+        kill_brick(node2, path)
+    node1.output(CTL + "create b vol no-timestamp")
+    refused(node1, "create b plain", "needs every brick")
+    says(node1, CTL + "status volume plain", 3, "node2:/srv/plain does not answer")
+
+
+def check_one_too_many(node):
+    node.output(f"for n in $(seq {256 - len(names(node, 'vol'))}); do {CTL} create n$n vol || exit; done")
     refused(node, "create more vol", "at most 256")
     node.output("touch /mnt/later")
     assert answer(node, "restore vol@a")["undo"]
