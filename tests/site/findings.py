@@ -23,9 +23,12 @@ class Findings:
         self.keep_evidence: Callable[[], None] = lambda: None
         self.end_mounts: Callable[[], None] = lambda: None
         self.ending = threading.Lock()
+        self.is_over = False  # Once the mounts are being killed, the errors of other threads mean nothing.
 
     def add(self, reason: str) -> None:
         """Records a failure after which the model is still right, so that the run can go on and find more."""
+        if self.is_over:
+            return
         self.count += 1
         print(f"FAILED: {reason}", file=sys.stderr, flush=True)
         self.note(f"FAILED: {reason}")
@@ -52,6 +55,7 @@ class Findings:
             if self.pauses:
                 print("The site keeps running until the test is interrupted.", file=sys.stderr, flush=True)
                 signal.pause()
+            self.is_over = True
             try:
                 self.end_mounts()  # A process cannot end while one of its threads waits for a mount.
             finally:

@@ -121,9 +121,15 @@ class Disk:
         usage = os.statvfs(self.path)
         return min(usage.f_bavail / usage.f_blocks, usage.f_favail / usage.f_files if usage.f_files else 1)
 
+    def start_ballast(self) -> bool:
+        """Returns False if the disk is already too full for a directory and an empty file."""
+        return (has_room(lambda: (self.path / "ballast").mkdir(exist_ok=True))
+                and has_room((self.path / "ballast/space").touch))
+
     def fill_space(self, bytes_left: int) -> None:
         """Does what another program on the server might do, outside of the brick."""
-        (self.path / "ballast").mkdir(exist_ok=True)
+        if not self.start_ballast():
+            return
         with open(self.path / "ballast/space", "ab") as file:
             while True:
                 usage = os.statvfs(self.path)
@@ -132,7 +138,8 @@ class Disk:
                     return
 
     def fill_inodes(self, inodes_left: int) -> None:
-        (self.path / "ballast").mkdir(exist_ok=True)
+        if not self.start_ballast():
+            return
         for _ in range(os.statvfs(self.path).f_favail - inodes_left):
             if not has_room(os.mknod, self.path / "ballast" / uuid.uuid4().hex[:12]):
                 return
