@@ -193,23 +193,25 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
       note_trouble(brick, "The disk of " + brick.path + " does not answer. Look at the kernel's log (dmesg).");
       if (is_current_ && !volume.should_run(brick))
         supervisor_.bring_down(brick.id, process_with_flag_file(conf_path(brick.id)), brick.path);
-    } else if (end_former_founder(brick)) {
+    } else if (leave_former_path(brick)) {
       reachable.push_back({volume, brick});
     }
   }
   return reachable;
 }
 
-// The last replica of a set becomes a plain brick under the founder's id. If the founder was on this node too, only
-// that id's flag file leads to its process. Returns true when the file may be overwritten.
-bool Reconciler::end_former_founder(const BrickInstance& brick) {
-  if (brick.is_replica || brick.set_version == 0) return true;
+// A brick's id can move to another directory on this node: to a stand-in, to a replacement, or from the founder of a
+// set to its last replica. Only the id's flag file leads to the former directory, to its write protection, and to a
+// founder's process. Returns true when the file may be overwritten.
+bool Reconciler::leave_former_path(const BrickInstance& brick) {
   const std::string former = path_in_conf(read_file(conf_path(brick.id)).value_or(""));
   if (former.empty() || former == brick.path) return true;
-  auto server = process_with_flag_file(conf_path(brick.id));
-  if (!server && find_hung({former}).empty()) server = process_of_brick(former);
-  if (!is_current_ || !supervisor_.bring_down(brick.id, server, former, /*for_good=*/true)) return false;
-  if (find_hung({former}).empty() && !process_of_brick(former)) supervisor_.unprotect(brick.id, former);
+  if (!brick.is_replica && brick.set_version != 0) {
+    auto server = process_with_flag_file(conf_path(brick.id));
+    if (!server && find_hung({former}).empty()) server = process_of_brick(former);
+    if (!is_current_ || !supervisor_.bring_down(brick.id, server, former, /*for_good=*/true)) return false;
+  }
+  if (is_current_ && find_hung({former}).empty() && !process_of_brick(former)) supervisor_.unprotect(brick.id, former);
   return true;
 }
 

@@ -49,7 +49,7 @@ class Reconciler {
   void pass();
   Volumes changed_volumes(const ClusterState& state) const;
   OwnBricks reachable_bricks(const Volumes& volumes);
-  bool end_former_founder(const BrickInstance& brick);
+  bool leave_former_path(const BrickInstance& brick);
   bool is_outdated(const dht::VolumeMap& map) const;
   void write_maps(const Volumes& volumes);
   void write_confs(const OwnBricks& bricks);

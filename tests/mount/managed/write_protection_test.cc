@@ -111,6 +111,14 @@ TEST_P(WriteProtectionFault, KilledBrick_LosesItsProtection_WhenItIsStopped) {
   EXPECT_EQ(mounts_of_disk(), "1\n");
 }
 
+TEST_P(WriteProtectionFault, KilledBrick_LosesItsProtection_WhenItIsRemoved) {
+  run(nodes_[0], {"volume", "add-brick", "vol", spec(nodes_[0], "added"), "force"});
+  ASSERT_NO_FATAL_FAILURE(kill_brick());
+  run(nodes_[0], {"volume", "remove-brick", "vol", name(), "force"});
+  unmount(mnt_);
+  EXPECT_TRUE(eventually([&] { return mounts_of_disk() == "1\n"; }));
+}
+
 // The brick finds the parent of such a directory by "..", which leads onto the protection.
 TEST_P(WriteProtectionFault, DirectoriesAtTheTop_AreMovedAndRemoved) {
   run(nodes_[0], {"volume", "add-brick", "vol", spec(nodes_[1], "added"), "force"});
