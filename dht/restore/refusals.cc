@@ -104,10 +104,12 @@ Explained<void> check_no_writers(const RestoreJob& job) {
   if (!open) return explain(open.error());
   if (open->empty()) return {};
   const Id& first = *open->begin();
-  return explain(fmt::format("{} {} open for writing. Stop the programs that write there.",
-                             job.trees.newer.find(first) ? job.trees.newer.path_of(first)
-                                                         : "The removed file " + job.trees.older.path_of(first),
-                             is_or_are(open->size())));
+  return explain(
+      fmt::format("{} {} open for writing. Stop the programs that write there. A mount or a restore that "
+                  "was killed can count as a writer for 20 s.",
+                  job.trees.newer.find(first) ? job.trees.newer.path_of(first)
+                                              : "The removed file " + job.trees.older.path_of(first),
+                  is_or_are(open->size())));
 }
 
 Explained<void> check_not_protected(const RestoreJob& job) {

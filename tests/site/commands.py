@@ -16,6 +16,7 @@ from table import FAULTS
 INTERRUPTED_SHARE = 0.15
 INTERRUPT_WITHIN_S = 0.4
 ADVISES_REPEATING = re.compile(r"[Tt]ry again|Give the command again|A mount that has died counts")
+KILLED_WRITER = "count as a writer for 20 s"  # A brick of 0.4.0 does not end the session of a killed restore early.
 TRY_AGAIN_S = 40  # An administrator follows that advice for so long.
 
 
@@ -42,7 +43,10 @@ def persist(site: Site, *words: str, kill_when: Callable[[], bool] | None = None
     is_over = after(0 if site.fault or "no-management" in site.conditions else TRY_AGAIN_S)
     while True:
         answer = site.cluster.voldctl(*words, kill_when=kill_when)
-        if not answer or answer.status in DONE or not ADVISES_REPEATING.search(answer.errors) or is_over():
+        if not answer or answer.status in DONE or is_over():
+            return answer
+        if not ADVISES_REPEATING.search(answer.errors) and not (KILLED_WRITER in answer.errors
+                                                                and "old" in site.conditions):
             return answer
         time.sleep(POLL_S)
 
