@@ -75,6 +75,32 @@ TEST_P(BrickMistakesFault, MovedOutAndBackThroughAMount_ArrivesWhole) {
   expect_all_repaired();
 }
 
+TEST_P(BrickMistakesFault, DirectoryWithHardLinksMovedOutAndBack_ArrivesWhole) {
+  through_mount([&](const fs::path& root) {
+    fs::create_hard_link(root / "dir/below/file", root / "dir/below/link");
+    by_hand(fmt::format("mv dir/below {0} && cp -r {0}/. {1}/dir/below", ".voldfs/foreign", root.string()));
+  });
+  verify();
+  expect_right_files();
+  expect_all_repaired();
+  EXPECT_TRUE(read_text(set().path(GetParam()) / ".voldfs/foreign/link") == contents_["dir/below/file"]);
+}
+
+TEST_P(BrickMistakesFault, OneOfSeveralNamesMovedOut_TheOthersGetANewInodeTogether) {
+  through_mount([&](const fs::path& root) {
+    fs::create_directory(root / "other");
+    for (const char* name : {"other/0", "other/00"}) fs::create_hard_link(root / "dir/0", root / name);
+    fs::create_hard_link(root / "dir/1", root / "other/1");
+  });
+  by_hand("mkdir .voldfs/foreign && mv dir/0 other/1 .voldfs/foreign");
+  verify();
+  expect_all_repaired();
+  by_hand("test dir/0 -ef other/0 && test dir/0 -ef other/00 && test dir/1 -ef other/1");
+  by_hand("test \"$(stat -c %h dir/0 dir/1 | xargs)\" = '3 2'");
+  through_mount([&](const fs::path& root) { by_hand("cp .voldfs/foreign/* " + root.string() + "/dir"); });
+  expect_right_files();
+}
+
 TEST_P(BrickMistakesFault, NewTreeThatAHealMeets_IsKeptWhole) {
   set().kill(GetParam());
   by_hand("mkdir -p dir/mine/deep && echo mine >dir/mine/deep/file && touch dir/mine/empty");

@@ -10,6 +10,7 @@
 #include "brick/base/disk/write_protection.h"
 #include "brick/base/id.h"
 #include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/limits.h"
 
 namespace voldfs::replica {
 
@@ -35,23 +36,30 @@ Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchSt
   return set_entry(key, dir, step.name.c_str(), step.inode);
 }
 
-// The kernel always knows the path of a directory, but may not know those of the files below it.
+// The kernel always knows the path of a directory. Of a file it knows at most one, which says nothing of other names.
 Result<LinkedInode> DirectoryPatcher::open_in_tree(const InodeKey& key, bool is_suspect) {
   auto inode = open_linked(tree_, key);
   if (!inode || key <= store::kDotKey) return inode;
   const int fd = inode->fd.get();
   const bool is_directory = S_ISDIR(inode->state.stat.mode);
-  if (is_suspect && !is_directory ? tree_.cached_path(fd).has_value() : !tree_.is_moved_out(fd, key)) return inode;
+  const bool may_be_outside =
+      is_suspect && !is_directory && !remade_.contains(key) && (inode->state.stat.links > 1 || !tree_.cached_path(fd));
+  if (!may_be_outside && !tree_.is_moved_out(fd, key)) return inode;
   auto forgotten = recorder_.will_change({Item::Kind::kAttributes, key});
   if (forgotten && is_directory) {
     walk_tree(fd, ".", [&](const WalkedEntry& entry) {
-      if (const auto below = tree_.key_at(entry.dir, entry.name)) forgotten = tree_.forget(*below);
+      if (const auto below = tree_.key_at(entry.dir, entry.name)) forgotten = abandon(*below);
       return forgotten ? Walk::kGoOn : Walk::kStop;
     });
   }
-  return forgotten.and_then([&] { return tree_.forget(key); }).and_then([]() -> Result<LinkedInode> {
+  return forgotten.and_then([&] { return abandon(key); }).and_then([]() -> Result<LinkedInode> {
     return fail(ESTALE);
   });
+}
+
+Result<void> DirectoryPatcher::abandon(const InodeKey& key) {
+  if (remade_.size() < kReportEntriesMax) remade_.insert(key);
+  return tree_.forget(key);
 }
 
 // `is_sound`: the primary can give the inode, so this replica's copy is not needed.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <vector>
 
 #include "brick/replica/heal/name_changer.h"
@@ -15,11 +16,13 @@ class DirectoryPatcher {
 
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
   // As open_linked(), but a heal never touches what somebody has moved out of the tree. Such an inode loses its key,
-  // and the result is ESTALE, so that a new one is made. With `is_suspect` it is moved out unless it is known not to
-  // be.
+  // and the result is ESTALE, so that a new one is made. With `is_suspect`, any doubt counts as moved out.
   Result<LinkedInode> open_in_tree(const InodeKey& key, bool is_suspect = false);
+  // Whether this heal has replaced the inode in that way. Other names in the tree may still lead to the old one.
+  bool has_remade(const InodeKey& key) const { return remade_.contains(key); }
 
  private:
+  Result<void> abandon(const InodeKey& key);
   Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
                          bool is_sound = true);
   Result<void> set_doubtful_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
@@ -43,6 +46,7 @@ class DirectoryPatcher {
   Staging& staging_;
   NameChanger names_;
   const uint64_t seed_;
+  std::set<InodeKey> remade_;     // at most kReportEntriesMax; the sweep finds the other names of the rest
   InodeKey listed_dir_;           // a listing may span batches
   std::vector<uint64_t> listed_;  // the fingerprints of its names so far
 };

@@ -123,7 +123,10 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
     }
     return {};
   }
-  unknown_.erase(patch.key);
+  // A new inode that still lacks names makes the primary search all directories for them.
+  if (directories_.has_remade(patch.key) && inode->state.stat.links < patch.state.stat.links)
+    unknown_.insert(patch.key);
+  else unknown_.erase(patch.key);
   strike_off(patch, inode->state.stat.size);
   const auto begins_listing = [](const PatchStep& step) {
     return step.kind == PatchStep::Kind::kListingBegin && step.part.number == 0;

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <array>
-#include <climits>
 #include <system_error>
 
 #include "brick/base/disk/disk_health.h"
@@ -109,12 +108,7 @@ bool Tree::has_appeared(int dir, const InodeKey& key, const char* name) const {
 
 // The kernel says "/" if it knows no path, or if the inode lies outside of the bind mount through which it was opened.
 Result<std::string> Tree::cached_path(int fd) const {
-  const auto path_of = [](int inode) {
-    std::array<char, PATH_MAX> path;  // NOLINT(cppcoreguidelines-pro-type-member-init)
-    const ssize_t size = ::readlink(store::MagicLink(inode).c_str(), path.data(), path.size());
-    return std::string(path.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
-  };
-  const std::string root = path_of(root_), whole = path_of(fd);
+  const std::string root = store::MagicLink(root_).target(), whole = store::MagicLink(fd).target();
   if (fd == root_ || (whole == root && root.size() > 1)) return "/";
   if (whole == "/") return fail(ENOENT);
   if (whole.empty() || whole.ends_with(" (deleted)")) return fail(ENAMETOOLONG);
@@ -132,6 +126,10 @@ bool Tree::is_moved_out(int fd, const InodeKey& key, bool if_in_doubt) const {
   const auto path = key > store::kDotKey ? cached_path(fd) : "/";
   const auto stat = path == fail(EXDEV) || path == fail(ENOENT) ? read_stat(fd) : fail(ENOENT);
   if (!stat || S_ISDIR(stat->mode)) return stat && stat->links != 0;
+  if (stat->links > 1 && path == fail(EXDEV)) {  // The directories of a backup made with `cp -al` have no keys.
+    const std::string outside = store::MagicLink(fd).target();
+    return key_at(AT_FDCWD, outside.substr(0, outside.rfind('/') + 1).c_str()).has_value();
+  }
   const bool is_in_doubt = if_in_doubt && is_on_bind_mount_ && ctimes_->doubt_of(fd, key) != Doubt::kNone;
   return stat->links == 1 && (path == fail(EXDEV) || is_in_doubt);
 }

@@ -53,8 +53,9 @@ class Tree {
   // The inode's path from the root, such as "/a/b". A file handle also opens what has been moved out of the tree, and
   // the result is then EXDEV. ENOENT: the kernel knows no path, as of a file that nobody has looked up for a while.
   Result<std::string> cached_path(int fd) const;
-  // Whether the inode's only name is known to lie outside of the tree. On a bind mount that is not known of a file, and
-  // `if_in_doubt` is the result for a touched one. An old descriptor of a file may have no path, so open it anew.
+  // Whether the inode's only name, or a directory that holds it, is known to lie outside of the tree. On a bind mount
+  // that is not known of a file, and `if_in_doubt` is the result for a touched one. An old descriptor of a file may
+  // have no path, so open it anew.
   bool is_moved_out(int fd, const InodeKey& key, bool if_in_doubt = false) const;
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);

@@ -1,7 +1,11 @@
 #pragma once
 
+#include <unistd.h>
+
 #include <array>
+#include <climits>
 #include <cstdio>
+#include <string>
 
 namespace voldfs::store {
 
@@ -14,6 +18,13 @@ class MagicLink {
     std::snprintf(text_.data(), text_.size(), "/proc/self/fd/%d/%s", dir, entry);
   }
   const char* c_str() const { return text_.data(); }
+  // Returns the path that the kernel shows for the object, or an empty string if the link cannot be read.
+  std::string target() const {
+    std::string path(PATH_MAX, '\0');
+    const ssize_t size = ::readlink(c_str(), path.data(), path.size());
+    path.resize(size > 0 ? static_cast<size_t>(size) : 0);
+    return path;
+  }
 
  private:
   std::array<char, 32 + 256> text_;
