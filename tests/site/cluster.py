@@ -25,6 +25,7 @@ DONE = (0, 3)
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
 POLL_MAX_S = 2
 BACKGROUND_S = 150  # for a heal, a rebalance or a count
+PROBATION_MAX_S = 600  # A replica that was slow stays out of sync until it has kept up for a while.
 FULL_SHARE = 0.15  # A disk with less than this free is nearly full.
 EXHAUSTED_SHARE = 0.03
 TIGHT_BYTES, TIGHT_OBJECTS = 1 << 30, 100_000  # Client work cannot reach a higher limit.
@@ -176,7 +177,7 @@ class Cluster:
                    for each in self.sets)
 
     def await_state(self, what: str, is_reached: Callable[[], bool]) -> None:
-        """The time limit begins anew whenever a mover has got on."""
+        """The time limit begins anew whenever a mover has got on, or if it ends during a slow replica's probation."""
         begun = progressed = time.monotonic()
         moved = None
         while True:
@@ -186,9 +187,16 @@ class Cluster:
                 return
             if moved != (moved := [mover.get("files") for mover in self.task.get("bricks", [])]):
                 progressed = time.monotonic()
+            elif is_last_look and time.monotonic() < begun + PROBATION_MAX_S and self.has_slow_replica():
+                progressed = time.monotonic()
             elif is_last_look:
                 raise Failed(f"not within {BACKGROUND_S} s: {what}")
             time.sleep(min(POLL_S + (time.monotonic() - begun) / 10, POLL_MAX_S))
+
+    def has_slow_replica(self) -> bool:
+        bricks = self.voldctl("volume", "status", VOLUME).body.get("bricks", {})
+        return any(peer.get("slow") for brick in bricks.values()
+                   for peer in (brick.get("replica") or {}).get("peers") or [])
 
     def are_bricks_up(self) -> bool:
         return all(brick["online"] for brick in self.ask("volume", "status", VOLUME)["bricks"].values())
