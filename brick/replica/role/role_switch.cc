@@ -79,7 +79,8 @@ void RoleSwitch::run(Gateway& gateway) {
     context_.copy.journal().end_provisional();
     // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
     const Condition condition = context_.copy.journal().state().condition;
-    if (condition == Condition::kUnusable || condition < voter.elected_as) context_.voter.resign({});
+    const bool is_erased = context_.copy.tree().erasure().finds_erased();  // The disk's watch may not have looked yet.
+    if (is_erased || condition == Condition::kUnusable || condition < voter.elected_as) context_.voter.resign({});
     else lead(gateway, voter);
     secondary_.resume();
   }
