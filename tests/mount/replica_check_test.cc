@@ -79,9 +79,11 @@ TEST_F(ReplicaCheck, Repair_OfASecondaryWhileItsSetServes_LeavesEqualReplicas) {
   set().start(2);
   ASSERT_TRUE(set().await_idle());
   set().kill(2);
+  set().expect_damage();
   EXPECT_THAT(run("echo mine >$r2/d/by-hand; voldcheck --repair $r2").out, testing::HasSubstr("full-heal"));
   volume_.start_brick(0);
   EXPECT_FALSE(std::filesystem::exists(set().path(2) / "d/by-hand"));
+  run("grep -rx mine $r2/.voldfs/quarantine/disputed-*");
 }
 
 class ArbiterCheck : public ReplicaCheck {
