@@ -27,10 +27,12 @@ void end_preparations(const StepCall& call) {
   if (call.mover.coordinator == call.server.store.identity().ordinal) call.server.movers.listings.pause({});
 }
 
-// EAGAIN: a mount of an older release may still use what it has cached.
+// EAGAIN: a mount of an older release may still use what it has cached. The release of a mount that has not returned
+// after a restart is unknown, but no batch begins while the brick waits for that mount (ends_batch()).
 Result<void> step_claim(StepCall& call) {
   for (const auto& session : call.server.sessions.all())
-    if (!session->follows_moves() && !wire::caches_nothing(session->client())) return fail(EAGAIN);
+    if (!session->follows_moves() && !session->to_reclaim() && !wire::caches_nothing(session->client()))
+      return fail(EAGAIN);
   call.claim.session = call.session;
   call.claim.awaits_mounts_since_ms.reset();
   end_preparations(call);
@@ -197,6 +199,14 @@ constexpr StepRow kSteps[] = {
     {wire::Step::kConfirm, step_confirm, 0},
 };
 
+// Whether a mover needs the step to complete or give up a batch, or to report. Clients wait for the holds of that
+// batch, so these steps run during the grace period, which a dead mount prolongs. All others wait for its end.
+bool ends_batch(wire::Step step) {
+  using enum wire::Step;
+  return wire::follows_commit(step) || step == kClaim || step == kSync || step == kRelease || step == kJournalRead ||
+         step == kJournalWrite || step == kReportPut || step == kReportGet;
+}
+
 Result<void> run_step(StepCall& call) {
   const auto* row = std::ranges::find(kSteps, call.step.step, &StepRow::step);
   if (row == std::end(kSteps)) return fail(ENOSYS);
@@ -224,7 +234,8 @@ Result<void> op_mover(Call& call) {
     const auto step = wire::take_step(steps);
     if (!step) return fail(step.error());
     const bool has_same_map = call.store.has_moves() && call.request.header.map_version == call.store.map_version();
-    if (step->step == wire::Step::kClaim ? !has_same_map : claim.session != call.session_id) {
+    const bool is_outdated = step->step == wire::Step::kClaim ? !has_same_map : claim.session != call.session_id;
+    if (is_outdated || (call.store.in_grace() && !ends_batch(step->step))) {
       call.reply.data.clear();
       return fail(ESTALE);
     }
