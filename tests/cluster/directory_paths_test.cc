@@ -6,7 +6,9 @@
 #include <filesystem>
 #include <functional>
 #include <set>
+#include <thread>
 
+#include "dht/util/by_id.h"
 #include "fuse/protocol/limits.h"
 #include "tests/lib/check.h"
 #include "tests/lib/steps.h"
@@ -107,6 +109,27 @@ TEST_F(DirectoryPaths, Rename_BrickIsDown_FilesFollowWhenItGetsMore) {
   mount_.file(dir_b, cluster_.name_at(3, dir_b));
   EXPECT_TRUE(is_on(3, b2 + "/" + c + "/" + file));
   EXPECT_EQ(cluster_.check(), "");
+}
+
+// Home notes the new parent first, and moves the directory when it has a copy of that parent. A brick that took the old
+// name for one in the new parent would list a name that does not exist.
+TEST_F(DirectoryPaths, Rename_HomeHasNotMovedItYet_DoesNotExportTheOldName) {
+  std::string name;
+  const dht::NodePtr moved = make_dir(root_, "a", &name), parent = make_dir(root_, "b", nullptr, 3);
+  const auto observer = cluster_.mount();
+  std::set<std::string> names_in_new_parent;
+  mount_.volume->components().rpc.before_request = [&, own = std::this_thread::get_id()](uint16_t,
+                                                                                         const wire::Request&) {
+    if (std::this_thread::get_id() != own) return Result<void>();
+    const wire::Request request(wire::Op::kDirExport, dht::by_id(moved->id()));
+    const auto reply = observer->components().rpc.call(1, request, kRoot);
+    if (reply.value().body<wire::EntryBody>().value().dir.parent == parent->id()) names_in_new_parent.insert(reply->name);
+    return Result<void>();
+  };
+  const std::string new_name = cluster_.name_at(3, parent, "new");
+  EXPECT_EQ(move(root_, name, parent, new_name), 0);
+  mount_.volume->components().rpc.before_request = nullptr;
+  EXPECT_EQ(names_in_new_parent, (std::set<std::string>{"", new_name}));
 }
 
 // By the paths of a brick that has missed a rename, the new parent is below the directory.

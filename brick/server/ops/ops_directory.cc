@@ -30,10 +30,16 @@ Result<void> answer_placed(Call& call, const Id& id, const Result<wire::EntryBod
   return answer(call, entry);
 }
 
-// A directory that has just been removed, or that others keep moving, counts as outside of the tree.
-Result<bool> lies_in_tree(const Result<store::PhysicalPlace>& place) {
-  if (place) return store::is_in_tree(*place);
-  return place.error().code == ENOENT || place.error().code == EBUSY ? Result<bool>(false) : fail(place.error());
+// Returns the name that the directory has here in the parent that `record` names. It is empty if the directory lies
+// outside of the tree, has just been removed, or keeps moving. It is also empty if a rename has changed the record but
+// not yet the path, which can last on a full disk: other bricks would make the old name in the new parent.
+Result<std::string> name_in_parent(const store::Store& store, const store::Directory& dir,
+                                   const wire::DirRecord& record) {
+  const auto place = store::find_place(store, dir);
+  if (!place && (place.error().code == ENOENT || place.error().code == EBUSY)) return std::string();
+  const auto parent = place ? store::parent_id_of(*place) : fail(place.error());
+  if (!parent) return fail(parent.error());
+  return !parent->is_none() && *parent == record.parent ? place->name : std::string();
 }
 
 // With all that another brick needs to hold the directory.
@@ -43,11 +49,9 @@ Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBod
   if (!dir) return fail(dir.error());
   auto xattrs = store::export_xattrs((*dir)->fd(), call.store.has_moves());
   if (!xattrs) return fail(xattrs.error());
-  // The name that it has here; a directory outside of the tree has none.
-  const auto place = store::find_place(call.store, **dir);
-  const auto in_tree = lies_in_tree(place);
-  if (!in_tree) return fail(in_tree.error());
-  if (*in_tree) call.reply.name = place->name;
+  auto name = name_in_parent(call.store, **dir, entry->dir);
+  if (!name) return fail(name.error());
+  call.reply.name = std::move(*name);
   call.reply.data = std::move(*xattrs);
   call.reply.set_body(*entry);
   return {};
@@ -60,16 +64,15 @@ Result<std::vector<std::byte>> request_copy(const store::Store& store, const sto
   std::vector<std::byte> request;
   const auto entry = store::describe_directory(dir);
   if (!entry) return fail(entry.error());
-  const auto place = store::find_place(store, dir);
-  const auto in_tree = lies_in_tree(place);
-  if (!in_tree) return fail(in_tree.error());
-  if (!*in_tree) return request;
+  const auto name = name_in_parent(store, dir, entry->dir);
+  if (!name) return fail(name.error());
+  if (name->empty()) return request;
   const auto xattrs = store::export_xattrs(dir.fd());
   if (!xattrs) return fail(xattrs.error());
   wire::MaterializeBody body{entry->dir, entry->attr};
   body.record.role = wire::role_of_copy(entry->dir, ordinal, is_way);
   body.record.subdirectories = body.record.grown = 0;
-  wire::append_request(request, wire::Request(wire::Op::kMaterialize, body, place->name, {}, *xattrs));
+  wire::append_request(request, wire::Request(wire::Op::kMaterialize, body, *name, {}, *xattrs));
   return request;
 }
 
