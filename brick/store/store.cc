@@ -299,7 +299,8 @@ void Store::age() {
     impl_->owes_start_note = !impl_->record.note_start();
   }
   if (impl_->unclean || impl_->owes_scrub) return;
-  if (disk().keeps_removed()) impl_->open_files->remove_unused();  // what a full disk has put off
+  // A full disk may have put off a removal, for a snapshot that may have been deleted since.
+  if (impl_->open_files->nameless_count() != 0) impl_->open_files->remove_unused();
   directories().tombstones().sweep();
   if (++impl_->ages % kAgesAnHour != 0) return;
   RootScope scope;
