@@ -253,6 +253,9 @@ class Site:
         end_processes(filter(None, (disk.brick_pid() for disk in disks)), signal.SIGKILL)
 
     def make_room(self) -> None:
+        # A disk may be full although no row has filled it since: a power cut can undo the removal of its ballast.
+        if self.cluster.has_full_disk():
+            self.full_until = float("inf")
         for server in self.servers:
             for disk in server.disks if server.is_on else ():
                 disk.remove_ballast()
