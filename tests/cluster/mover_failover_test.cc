@@ -66,7 +66,7 @@ TEST_P(MoverFailoverFault, HeldDirectory_IsReleasedDuringTheGracePeriod) {
     const std::jthread moving([&] { EXPECT_TRUE(eventually([&] { return movers.pass() || has_created; })); });
     ASSERT_TRUE(eventually([&] { return has_struck.load(); }));
     for (const uint16_t brick : {uint16_t{1}, kFailing})
-      survivor->file(survivor->root, cluster_.name_at(brick, survivor->root));
+      survivor->file(survivor->root, cluster_.name_at(brick, survivor->root, std::to_string(brick) + "-"));
     EXPECT_TRUE(is_in_grace());
     has_created = true;
   }

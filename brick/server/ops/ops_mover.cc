@@ -87,8 +87,9 @@ Result<void> reopen_directories(StepCall& call) {
   }
   const std::vector<Id> dirs = held_as(call.claim, {wire::HoldKind::kDirectory});
   if (auto recalled = call.recall(dirs, kLeaseAttr); !recalled) return recalled;
+  // A mount that has not returned after a restart could not answer. All its names are recalled once it is back.
   for (const auto& session : server.sessions.all())
-    if (!wire::caches_nothing(session->client()))
+    if (session->follows_moves() && !wire::caches_nothing(session->client()))
       for (const Id& dir : dirs) server.leases.hold_names(session->id(), dir);
   return {};
 }
