@@ -31,8 +31,9 @@ Result<void> answer_placed(Call& call, const Id& id, const Result<wire::EntryBod
 }
 
 // Returns the name that the directory has here in the parent that `record` names. It is empty if the directory lies
-// outside of the tree, has just been removed, or keeps moving. It is also empty if a rename has changed the record but
-// not yet the path, which can last on a full disk: other bricks would make the old name in the new parent.
+// outside of the tree, has just been removed, or is renamed during each attempt to read its name. It is also empty if a
+// rename has changed the record but not yet the path, which can last on a full disk. Otherwise other bricks would
+// create the old name in the new parent.
 Result<std::string> name_in_parent(const store::Store& store, const store::Directory& dir,
                                    const wire::DirRecord& record) {
   const auto place = store::find_place(store, dir);

@@ -27,8 +27,8 @@ void end_preparations(const StepCall& call) {
   if (call.mover.coordinator == call.server.store.identity().ordinal) call.server.movers.listings.pause({});
 }
 
-// EAGAIN: a mount of an older release may still use what it has cached. The release of a mount that has not returned
-// after a restart is unknown, but no batch begins while the brick waits for that mount (ends_batch()).
+// EAGAIN: a mount of an older release may still use what it has cached. After a restart, the brick does not know the
+// version of a mount that has not returned. It ignores that mount here, because no batch begins in the grace period.
 Result<void> step_claim(StepCall& call) {
   for (const auto& session : call.server.sessions.all())
     if (!session->follows_moves() && !session->to_reclaim() && !wire::caches_nothing(session->client()))
