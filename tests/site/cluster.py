@@ -24,6 +24,7 @@ WRITE_PROTECT = "brick.write-protect"
 DONE = (0, 3)
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
 POLL_MAX_S = 2
+CURRENT_S = 60  # for a voldmgmt that runs to answer again
 BACKGROUND_S = 150  # for a heal, a rebalance or a count
 PROBATION_MAX_S = 600  # A replica that was slow stays out of sync until it has kept up for a while.
 FULL_SHARE = 0.15  # A disk with less than this free is nearly full.
@@ -75,9 +76,23 @@ class Cluster:
             output = output[output.find("\n{"):]
         return Answer(process.returncode, json.loads(output), errors.strip())
 
+    def current(self, *words: str) -> Answer:
+        """If a busy voldmgmt answers late, a command that only reads shows an older state and says so. The test must
+        not judge by that, so it asks again."""
+        deadline = time.monotonic() + CURRENT_S
+        while True:
+            answer = self.voldctl(*words)
+            about = answer.body.get("about", {})
+            is_stale = about.get("from_files") or about.get("quorum") is False and not self.site.fault
+            if not is_stale or not self.site.has_management:
+                return answer
+            if time.monotonic() > deadline:
+                raise Failed(f"voldctl {shlex.join(words)} has no current answer for {CURRENT_S} s: {answer.errors}")
+            time.sleep(POLL_S)
+
     def ask(self, *words: str) -> Any:
         """Runs a command that must not fail."""
-        answer = self.voldctl(*words)
+        answer = self.current(*words)
         if answer.status not in DONE:
             raise Failed(f"voldctl {shlex.join(words)} has failed: {answer.errors}")
         return answer.body
@@ -91,7 +106,7 @@ class Cluster:
         is_moot = {"heal": not self.is_replicated, "snapshots": "features.snapshots" not in self.options,
                    "quotas": not self.has_quotas, "task": "task" not in self.map}
         with ThreadPoolExecutor() as pool:
-            answers = {name: pool.submit(self.voldctl, *questions[name]) for name in questions if not is_moot[name]}
+            answers = {name: pool.submit(self.current, *questions[name]) for name in questions if not is_moot[name]}
         for name in questions:
             answer = answers[name].result() if name in answers else Answer(0, {}, "")
             if answer.status in DONE:
