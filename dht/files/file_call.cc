@@ -56,6 +56,7 @@ Result<wire::Reply> call_file(Rpc& rpc, const OpenFilePtr& file, bool wrote, con
     if (reply.error().code == wire::kGrace) {
       if (const auto again = wait_grace(grace, caller); !again) return fail(again.error());
     } else if ((reply.error().code == wire::kOpenUnknown || reply.error().code == wire::kDirAbsent) && !reopened) {
+      if (file->is_closed()) return fail(EBADF);  // nobody would end the new open
       reopened = true;
       auto open = file->reopen(caller);
       if (!open && !open.error().is_errno()) open = file->find_again(caller);

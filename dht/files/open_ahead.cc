@@ -83,13 +83,8 @@ std::optional<wire::Reply> OpenAhead::take(const NodePtr& node, uint32_t flags, 
   if (is_alike && !node->knows_newer({&grant, 1}) &&
       Grants::Delivery(ns_.coherence.grants()).seconds(node->id(), {&grant, 1}) > 0)
     return std::move(open.reply);
-  release(std::move(*open.reply));
+  ns_.releases.abandon(std::move(*open.reply));
   return std::nullopt;
-}
-
-void OpenAhead::release(wire::Reply reply) {
-  reply.descriptor.reset();
-  if (const auto entry = reply.body<wire::EntryBody>()) ns_.releases.add(reply.asked_brick, entry->open);
 }
 
 void OpenAhead::release_begun_before(int64_t time_ms) {
@@ -103,7 +98,7 @@ void OpenAhead::release_begun_before(int64_t time_ms) {
     }
   }
   for (Open& open : unused)
-    if (open.reply) release(std::move(*open.reply));
+    if (open.reply) ns_.releases.abandon(std::move(*open.reply));
 }
 
 void OpenAhead::release_all() { release_begun_before(INT64_MAX); }

@@ -44,7 +44,6 @@ class OpenAhead {
   };
 
   void fetch(const NodePtr& dir, const std::string& name, uint32_t flags, const Caller& opener);
-  void release(wire::Reply reply);
   void release_begun_before(int64_t time_ms);
   void schedule_sweep();  // REQUIRES: mutex_
 

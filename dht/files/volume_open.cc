@@ -56,8 +56,9 @@ Result<Created> create_tmpfile(const Namespace& ns, OpenFileTable& opens, const 
   auto body = reply->body<wire::EntryBody>();
   if (!body) return fail(body.error());
   auto entry = ns.cache.entry_from(*body, nullptr, {}, asked);
-  if (!entry) return fail(entry.error());
-  return Created{*entry, opens.add(entry->node, *reply, *body, flags, caller)};
+  if (entry) return Created{*entry, opens.add(entry->node, *reply, *body, flags, caller)};
+  ns.releases.abandon(std::move(*reply));
+  return fail(entry.error());
 }
 
 namespace {

@@ -62,8 +62,11 @@ Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::strin
   }
   if (!made) return made;
   const auto entry = made->body<wire::EntryBody>();
-  if (!entry || entry->object.id != object.object) return fail(EIO);  // the stub would lead to nothing
-  if (auto committed = txn.commit(); !committed) return fail(committed.error());
+  const bool is_right = entry && entry->object.id == object.object;  // otherwise the stub would lead to nothing
+  if (auto committed = is_right ? txn.commit() : fail(EIO); !committed) {
+    ns.releases.abandon(std::move(*made));
+    return fail(committed.error());
+  }
   txn.finish();
   return made;
 }
@@ -124,8 +127,9 @@ Result<Made> make_object(const Namespace& ns, const NodePtr& dir, std::string_vi
       auto body = reply->body<wire::EntryBody>();
       if (!body) return fail(body.error());
       auto entry = ns.cache.entry_from(*body, dir, name, asked, grant_of(*reply));
-      if (!entry) return fail(entry.error());
-      return Made{std::move(*reply), *body, asked, std::move(*entry)};
+      if (entry) return Made{std::move(*reply), *body, asked, std::move(*entry)};
+      ns.releases.abandon(std::move(*reply));
+      return fail(entry.error());
     }
     switch (reply.error().code) {
       case wire::kEpochOld:

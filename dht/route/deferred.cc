@@ -40,6 +40,11 @@ ReleaseQueue::ReleaseQueue(Rpc& rpc)
         return send_releases(rpc, brick, opens);
       }) {}
 
+void ReleaseQueue::abandon(wire::Reply reply) {
+  reply.descriptor.reset();
+  if (const auto entry = reply.body<wire::EntryBody>(); entry && entry->open != 0) add(reply.asked_brick, entry->open);
+}
+
 FinishQueue::FinishQueue(const Topology& topology, Rpc& rpc)
     : ToldLater({.together = 64, .waiting = 1024}, [&topology, &rpc](SubvolumeId brick, const std::vector<Id>& txns) {
         return topology.is_gone(brick) || (topology.is_up(brick) && send_finishes(rpc, brick, txns));

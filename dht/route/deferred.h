@@ -15,6 +15,10 @@ namespace voldfs::dht {
 class ReleaseQueue final : public ToldLater<uint32_t> {
  public:
   explicit ReleaseQueue(Rpc& rpc);
+
+  // Ends the open, if any, that an answered request has made and that nobody will use. Otherwise the brick would keep
+  // the file for as long as this mount lives, and could never be removed from the volume.
+  void abandon(wire::Reply reply);
 };
 
 // Transactions that are cleaned up, so that the deciding brick may drop their records.
