@@ -2,6 +2,7 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 #include <unordered_set>
 
@@ -9,6 +10,9 @@
 #include "dht/restore/tree_match.h"
 
 namespace voldfs::dht {
+
+// The names that a restore makes for its own use begin with this. Only an interrupted one leaves any behind.
+inline constexpr std::string_view kTemporaryPrefix = ".restore-";
 
 // How the regular files of the older tree get their data. All keys are older ids. A file that has no twin and is not in
 // `revivable` is copied.

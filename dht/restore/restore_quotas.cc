@@ -129,6 +129,13 @@ Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const
                          : fmt::format("{} files and directories", excess_objects)));
 }
 
+// The earlier run has passed the check, and this one must finish its work. The check could refuse that: the usage may
+// have been above the limit before, or a directory may have brought in more than the limit allows.
+bool follows_interrupted_restore(const RestoreJob& job) {
+  return std::ranges::any_of(job.match.surplus,
+                             [](const TreeName& name) { return name.name.starts_with(kTemporaryPrefix); });
+}
+
 // The limits that its brick has recorded with the directory's state.
 Result<std::optional<Quota>> recorded_quota(const SnapshotReader& reader, const SnapshotObject& dir) {
   if (dir.attr.flags & wire::kAttrNoXattrs) return std::nullopt;
@@ -150,7 +157,7 @@ Result<std::optional<Quota>> recorded_quota(const SnapshotReader& reader, const 
 
 Explained<void> check_restore_quotas(const RestoreJob& job) {
   const auto map = job.volume.map();
-  if (map->quotas.limits.empty()) return {};
+  if (map->quotas.limits.empty() || follows_interrupted_restore(job)) return {};
   auto counted = files_counted_above(job, map->quotas);
   if (!counted) return explain(job.pair.describe(counted.error()));
   for (const auto& [quota, growth] : QuotaGrowth(job, map->quotas, std::move(*counted)).find())

@@ -1,9 +1,11 @@
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <map>
+#include <optional>
 #include <system_error>
 
 #include "dht/components.h"
@@ -21,8 +23,9 @@ class TreeWriter {
   Explained<void> write() {
     job_.steps.total = match_.surplus.size() + match_.modified.size() + match_.missing.size();
     // Removals come first, to free space.
-    for (const auto phase : {&TreeWriter::remove_surplus, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
-                             &TreeWriter::remove_spares, &TreeWriter::finish_directories})
+    for (const auto phase : {&TreeWriter::add_marker, &TreeWriter::remove_surplus, &TreeWriter::rewrite_files,
+                             &TreeWriter::add_missing, &TreeWriter::remove_marker, &TreeWriter::remove_spares,
+                             &TreeWriter::finish_directories})
       if (auto done = (this->*phase)(); !done) return done;
     Components& parts = job_.volume.components();
     if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
@@ -47,6 +50,39 @@ class TreeWriter {
                               : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
                                               : std::generic_category().message(code);
     return explain(fmt::format("Cannot restore {}: {}.", tree.path_of(name), cause));
+  }
+
+  static std::string temporary_name() { return std::string(kTemporaryPrefix) + Id::random().hex(); }
+
+  // Returns a name in a live directory that the restore changes anyway, and that lies within the path.
+  std::optional<TreeName> place_for_marker() const {
+    for (const TreeName& name : match_.missing)
+      if (auto place = match_.in_newer(name); place && !place->dir.is_none()) return place;
+    for (const auto& [id, bytes] : job_.files.rewritten)
+      if (const TreeName& name = newer_.names_of(twins_.at(id)).front(); !name.dir.is_none()) return name;
+    return std::nullopt;
+  }
+
+  // An empty file tells the next restore that this one was interrupted, for as long as a quota's usage may grow.
+  Explained<void> add_marker() {
+    const auto place = job_.volume.map()->quotas.limits.empty() ? std::nullopt : place_for_marker();
+    if (!place) return {};
+    const TreeName marker{place->dir, temporary_name()};
+    const auto made = directory_to_change(marker.dir).and_then([&](const NodePtr& dir) {
+      return job_.volume.mknod(dir, marker.name, S_IFREG, 0, kAsRoot);
+    });
+    if (made) marker_ = marker;
+    // A restore that just fits goes without it.
+    if (made || made.error().code == ENOSPC || made.error().code == EDQUOT) return {};
+    return conclude(fail(made.error()), newer_, marker);
+  }
+
+  Explained<void> remove_marker() {
+    if (!marker_) return {};
+    const auto removed = directory(marker_->dir).and_then([&](const NodePtr& dir) {
+      return job_.volume.unlink(dir, marker_->name, kAsRoot);
+    });
+    return removed || removed.error().code == ENOENT ? Explained<void>() : conclude(removed, newer_, *marker_);
   }
 
   Explained<void> remove_surplus() {
@@ -164,7 +200,7 @@ class TreeWriter {
     const SnapshotObject& object = older_.at(name);
     const TreeName place{name.dir.is_none() ? Id{} : twins_.at(name.dir), name.name};
     if (const auto in_way = spare_at_.find(place); in_way != spare_at_.end())
-      if (auto moved = move(spares_[in_way->second], {place.dir, ".restore-" + Id::random().hex()}); !moved)
+      if (auto moved = move(spares_[in_way->second], {place.dir, temporary_name()}); !moved)
         return moved;
     const auto dir = directory_to_change(place.dir);
     if (!dir) return fail(dir.error());
@@ -236,6 +272,7 @@ class TreeWriter {
   std::unordered_map<Id, Id> twins_ = match_.twins;  // and what has been brought back
 
   // All ids below are live ones.
+  std::optional<TreeName> marker_;
   std::vector<Spare> spares_;  // the deepest first
   std::map<TreeName, size_t> spare_at_;
   std::multimap<Id, size_t> spares_of_;          // the unused ones

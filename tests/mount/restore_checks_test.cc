@@ -272,6 +272,24 @@ TEST(RestoreCases, Files_ThatHaveTradedSpaceOrPlacesInFullQuotas_ComeBack) {
   EXPECT_THAT(site.refusal(snapshot), testing::HasSubstr("exceed the quota of /p"));
 }
 
+TEST(RestoreCases, Interrupted_AtAnyStepBelowAnExceededQuota_IsFinishedByTheNextRun) {
+  RestoreSite site({.bricks = 1});
+  site.run("mkdir p; for f in p/a p/b; do head -c 700K /dev/urandom >$f; done");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  for (uint64_t steps = 1; steps <= 4; ++steps) {
+    limit_directory(site, "p", 100 << 20);
+    site.run("rm p/a p/b; for f in p/c p/d; do head -c 800K /dev/urandom >$f; done");
+    limit_directory(site, "p", 1 << 20);
+    const auto stop = [&](const dht::RestoreProgress& progress) {
+      return progress.phase != dht::RestorePhase::kRestoring || progress.done < steps;
+    };
+    EXPECT_FALSE(site.try_restore(snapshot, {.progress = stop})) << steps;
+    site.restore(snapshot);
+    EXPECT_EQ(mismatches(manifest_of(site.root), expected), "") << steps;
+  }
+}
+
 TEST(RestoreCases, Quotas_OfDirectoriesThatAreMadeAnew_AreReportedUntilTheyAreSet) {
   RestoreSite site;
   site.run("mkdir -p removed/inner renamed; seq 9999 | tee removed/f >renamed/f");
