@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from archive import expect_archive
-from cluster import DONE, POLL_S, VOLUME
+from cluster import DONE, EXHAUSTED_SHARE, POLL_S, VOLUME
 from harness.checks import Failed, eventually, expect, run
-from machines import MIB, Machine
+from machines import MIB, Disk, Machine
 from model import Tree, expect_diff, read_tree
 from quota.quota_site import SLACK, expect_between, walk
 from state import Site, Snapshot
@@ -115,9 +115,13 @@ def check_quotas(site: Site) -> None:
 
 def check_protection(site: Site) -> None:
     """A running brick is protected just if the option says so. It gets the option from voldmgmt."""
+    def has_room_for_map(disk: Disk) -> bool:
+        """A heal that does not fit takes the last inode or block."""
+        return site.cluster.is_healthy() or disk.free_share() >= EXHAUSTED_SHARE
+
     def follow_option() -> None:
         found = {disk.brick: disk.is_protected() for disk in site.cluster.disks()
-                 if disk.machine.build is site.build and disk.brick_pid()}
+                 if disk.machine.build is site.build and disk.brick_pid() and has_room_for_map(disk)}
         expect("check 6: whether the bricks are protected", found, dict.fromkeys(found, site.cluster.wants_protection))
 
     if site.has_management and not site.fault:
