@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -32,10 +33,14 @@ Explained<std::string> Supervisor::rotate_log(const Id& id, const std::string& p
   if (options_.systemd) return std::string("the journal, which is rotated by journald (journalctl --rotate)");
   const std::string log = brick_log(options_.log_dir, id);
   // Twice in a second: the first one's log stays.
-  int64_t stamp = ::time(nullptr);
-  while (::access((log + "." + std::to_string(stamp)).c_str(), F_OK) == 0) ++stamp;
-  const std::string aside = log + "." + std::to_string(stamp);
-  if (::rename(log.c_str(), aside.c_str()) != 0)
+  std::string aside;
+  for (int64_t stamp = ::time(nullptr);; ++stamp) {
+    aside = log + "." + std::to_string(stamp);
+    if (::mknod(aside.c_str(), S_IFREG | 0640, 0) == 0) break;
+    if (errno != EEXIST) return explain("Could not create " + aside + ": " + std::strerror(errno) + ".");
+  }
+  // The log is missing if it was deleted, or if the brick has not yet reopened it after an earlier rotation.
+  if (::rename(log.c_str(), aside.c_str()) != 0 && errno != ENOENT)
     return explain("Could not rename " + log + ": " + std::strerror(errno) + ".");
   if (const auto server = process_of_brick(path)) ::kill(*server, SIGHUP);  // it opens its log anew
   return aside;

@@ -50,6 +50,15 @@ TEST_F(SupervisorTest, Systemd_BrickIsDown_ItsUnitIsEndedOnceItsVolumeIsNoMore) 
   EXPECT_EQ(told(), "disable --now --no-block voldbrick@" + brick_.uuid() + ".service\n");
 }
 
+TEST_F(SupervisorTest, Fork_LogIsRotatedAgainBeforeTheBrickReopensIt_BothSucceedAndNothingIsLost) {
+  const Supervisor supervisor({.program = "", .log_dir = top_, .systemd = false});
+  std::ofstream(brick_log(top_, brick_)) << "line";
+  const auto first = supervisor.rotate_log(brick_, top_), second = supervisor.rotate_log(brick_, top_);
+  ASSERT_TRUE(first && second);
+  EXPECT_EQ(read_file(*first).value_or("missing"), "line");
+  EXPECT_EQ(read_file(*second).value_or("missing"), "");
+}
+
 TEST_F(SupervisorTest, Fork_BrickIsWantedAgainWhileItEnds_IsStartedWithoutAComplaint) {
   std::ofstream(top_ + "/brick") << "#!/bin/sh\ntrap '' TERM\ncd " << top_ << "\necho start >>told\n"
                                  << "while [ -e brick ] && [ ! -e end ]; do sleep 0.01; done\n";
