@@ -33,7 +33,8 @@ def delete(site: Site, chance: random.Random, name: str) -> None:
         del site.snapshots[name]
 
 
-def take(site: Site, chance: random.Random) -> str | None:
+def take(site: Site, chance: random.Random, tree: Tree | None) -> str | None:
+    """`tree` is what the snapshot must show. It is None while users change the tree."""
     name = f"s{chance.randrange(10 ** 6)}"
     synced = {probe: probe.synced for probe in site.probes}
     is_taken = command(site, chance, "snapshot", "create", name, VOLUME, "no-timestamp",
@@ -42,7 +43,7 @@ def take(site: Site, chance: random.Random) -> str | None:
         expect(f"check 3: whether the refused {name} exists", name in listed(site) and not site.fault, False)
         return None
     counters = {probe: range(least, probe.attempted + 1) for probe, least in synced.items()}
-    site.snapshots[name] = Snapshot(site.tree.copy(), counters)
+    site.snapshots[name] = Snapshot(tree, counters)
     return name
 
 
@@ -56,7 +57,7 @@ def compare_with_previous(site: Site, name: str | None) -> None:
 def snapshot_create(site: Site, chance: random.Random) -> None:
     while len(site.snapshots) >= SNAPSHOTS_MAX and not site.fault:
         delete(site, chance, chance.choice(list(site.snapshots)))
-    compare_with_previous(site, take(site, chance))
+    compare_with_previous(site, take(site, chance, site.tree.copy()))
 
 
 @row(2, refused_in=NEEDS_ROOM, beside_work=False, when=lambda site: len(site.snapshots) < SNAPSHOTS_MAX)
@@ -73,7 +74,7 @@ def snapshot_under_load(site: Site, chance: random.Random) -> None:
                 return
 
     changing = site.lane.submit(keep_changing)
-    name = take(site, chance)
+    name = take(site, chance, None)
     is_taken.set()
     changing.result()
     if name:
