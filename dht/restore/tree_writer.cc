@@ -23,9 +23,9 @@ class TreeWriter {
   Explained<void> write() {
     job_.steps.total = match_.surplus.size() + match_.modified.size() + match_.missing.size();
     // Removals come first, to free space.
-    for (const auto phase : {&TreeWriter::add_marker, &TreeWriter::remove_surplus, &TreeWriter::rewrite_files,
-                             &TreeWriter::add_missing, &TreeWriter::remove_marker, &TreeWriter::remove_spares,
-                             &TreeWriter::finish_directories})
+    for (const auto phase :
+         {&TreeWriter::add_marker, &TreeWriter::remove_surplus, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
+          &TreeWriter::remove_marker, &TreeWriter::remove_spares, &TreeWriter::finish_directories})
       if (auto done = (this->*phase)(); !done) return done;
     Components& parts = job_.volume.components();
     if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
@@ -200,8 +200,7 @@ class TreeWriter {
     const SnapshotObject& object = older_.at(name);
     const TreeName place{name.dir.is_none() ? Id{} : twins_.at(name.dir), name.name};
     if (const auto in_way = spare_at_.find(place); in_way != spare_at_.end())
-      if (auto moved = move(spares_[in_way->second], {place.dir, temporary_name()}); !moved)
-        return moved;
+      if (auto moved = move(spares_[in_way->second], {place.dir, temporary_name()}); !moved) return moved;
     const auto dir = directory_to_change(place.dir);
     if (!dir) return fail(dir.error());
     const auto twin = twins_.find(object.id());
