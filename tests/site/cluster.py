@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 VOLUME = "vol"
 WRITE_PROTECT = "brick.write-protect"
 DONE = (0, 3)
+FROM_FILES = "this is from its state directory"
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
 POLL_MAX_S = 2
 CURRENT_S = 60  # for a voldmgmt that runs to answer again
@@ -83,7 +84,8 @@ class Cluster:
         while True:
             answer = self.voldctl(*words)
             about = answer.body.get("about", {})
-            is_stale = about.get("from_files") or about.get("quorum") is False and not self.site.fault
+            is_from_files = about.get("from_files") or FROM_FILES in answer.errors  # A refusal has no `about`.
+            is_stale = is_from_files or about.get("quorum") is False and not self.site.fault
             if not is_stale or not self.site.has_management:
                 return answer
             if time.monotonic() > deadline:
