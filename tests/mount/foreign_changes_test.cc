@@ -337,6 +337,7 @@ TEST_P(ForeignChangesFaultSlow, OnlyTheClientsChangesSpread) {
 INSTANTIATE_TEST_SUITE_P(Replica, ForeignChangesFaultSlow, testing::Range<uint64_t>(0, 200));
 
 // Two copies are killed together. The victim has only lost inodes, or has a checkpoint at the other's last position.
+// With the third seed, the only secondary is killed just after the primary's .voldfs was renamed.
 class ForeignSeedsFault : public ForeignScenario {
  protected:
   ForeignSeedsFault() : ForeignScenario(0) {}
@@ -347,7 +348,7 @@ TEST_P(ForeignSeedsFault, OnlyTheClientsChangesSpread) {
   play(Hand::kHarmful);
 }
 
-INSTANTIATE_TEST_SUITE_P(Replica, ForeignSeedsFault, testing::Values(269'986'158, 2'730'562'059));
+INSTANTIATE_TEST_SUITE_P(Replica, ForeignSeedsFault, testing::Values(269'986'158, 2'730'562'059, 2'877'937'131));
 
 // Each set fails its test if it has a dispute at the end.
 using ForeignControlFaultSlow = ForeignScenario;

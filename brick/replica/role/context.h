@@ -37,6 +37,8 @@ struct Context {
   const uint64_t first_map = directory->maps_taken();
 
   const Id& self() const { return directory->identity().replica; }
+  // Does not wait for the disk. Other threads may find this copy erased before the disk's watch does.
+  bool is_disk_ok() const { return disk.is_ok() && !copy.tree().erasure().is_erased(); }
   // Whether the volume was stopped since this process began. Its set then keeps the view as it is. A replica that is
   // started by hand serves whatever its map says.
   bool is_volume_stopping() const { return !directory->is_volume_started() && directory->maps_taken() != first_map; }

@@ -98,6 +98,8 @@ int64_t Peer::attempt() {
     if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) return stream(*opened, *cursor);
   }
   opened->link.reset();
+  // An erased primary cannot heal, so it has to know of the erasure before it removes a replica for a heal.
+  if (term_.context.copy.tree().erasure().finds_erased()) return next_redial_ms();
   enter(PeerState::Phase::kNeedsHeal);
   // It is awaited until a stored view excludes it, and not again before it streams.
   if (term_.commits.follower(voter).is_awaited) return kRedialLastMs;

@@ -34,7 +34,7 @@ TreeState RoleSwitch::candidacy() const {
   const auto leading = primary();
   const bool has_failed = leading && leading->has_failed();  // until its term has ended, and the journal knows
   TreeState state = context_.copy.journal().lasting_state();
-  if (has_failed || is_stopping_.load() || stands_back || !context_.disk.is_ok())
+  if (has_failed || is_stopping_.load() || stands_back || !context_.is_disk_ok())
     state.condition = Condition::kUnusable;
   return state;
 }

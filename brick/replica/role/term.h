@@ -27,7 +27,7 @@ struct Term {
   bool lasts_in(const VoterState& state) const { return state.led && state.led->term == first_view.term; }
 
   // Whether others may be healed from this copy.
-  bool is_sound() const { return !sequencer.has_failed() && context.copy.is_exact() && context.disk.is_ok(); }
+  bool is_sound() const { return !sequencer.has_failed() && context.copy.is_exact() && context.is_disk_ok(); }
 
   Context& context;
   const View first_view;
