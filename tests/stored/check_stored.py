@@ -37,6 +37,7 @@ RECORD = WORK / "record.json"
 OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
 # A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
 LOG_GIVEN_UP = re.compile(r" (log_lost|cluster_begun_anew|goes_on_\w+|identity_taken_from_copy|secret_mended) ")
+ORPHANS_CURSOR = "trusted.voldfs.orphans"
 CLONE_NEWUTS = 0x04000000
 WITH_SNAPSHOTS = ("snapshots", "quotas-claim")
 ONE_SET = ("replicated", "quotas-quarantine", *WITH_SNAPSHOTS)
@@ -243,11 +244,13 @@ def kill_and_check(cluster, build):
 def expect_sound_bricks(cluster, build):
     errors = kill_and_check(cluster, build)
     # The kill can come when only some replicas have stored the cursor of the search for orphans. The next start must
-    # end that difference.
-    if errors and all(line.endswith(" in: trusted.voldfs.orphans") for line in errors):
+    # end that difference. It also resumes the search, so the second kill waits until that has ended.
+    if errors and all(line.endswith(f" in: {ORPHANS_CURSOR}") for line in errors):
         for node in cluster.nodes:
             node.start(build)
         cluster.await_agreement()
+        eventually(lambda: expect("the bricks that owe a search for orphans", [
+            brick for brick in bricks_of(cluster) if ORPHANS_CURSOR in os.listxattr(brick / ".voldfs/index")], []))
         errors = kill_and_check(cluster, build)
     if errors:
         raise Failed("\n".join(["voldcheck finds:", *errors]))
