@@ -52,6 +52,7 @@ class Watch:
         self.is_served, self.findings = is_served, findings
         self.calls: set[Call] = set()
         self.longest_s = 0.0
+        self.clock_s = 0.0  # It runs slowly while the test's own machine is busy.
         threading.Thread(target=self.watch, daemon=True).start()
 
     @contextmanager
@@ -70,11 +71,12 @@ class Watch:
         while True:
             time.sleep(TICK_S)
             (idle_before, whole_before), (idle, whole) = (idle, whole), cpu_ticks()
-            is_busy = idle - idle_before < IDLE_MIN * (whole - whole_before)
+            weight = BUSY_WEIGHT if idle - idle_before < IDLE_MIN * (whole - whole_before) else 1
+            self.clock_s += TICK_S * weight
             for call in list(self.calls):
                 age_s = time.monotonic() - call.begun
                 if self.is_served(call.machine):
-                    call.waited_s += min(age_s, TICK_S) * (BUSY_WEIGHT if is_busy else 1)
+                    call.waited_s += min(age_s, TICK_S) * weight
                 self.longest_s = max(self.longest_s, call.waited_s)
                 if call.waited_s > HANG_S or age_s > HANG_ANYWAY_S:
                     self.findings.abort(f"check 4: {call.what} on {call.machine} has had no answer for {age_s:.0f} s")

@@ -80,7 +80,7 @@ class Cluster:
     def current(self, *words: str) -> Answer:
         """If a busy voldmgmt answers late, a command that only reads shows an older state and says so. The test must
         not judge by that, so it asks again."""
-        deadline = time.monotonic() + CURRENT_S
+        deadline = self.site.watch.clock_s + CURRENT_S
         while True:
             answer = self.voldctl(*words)
             about = answer.body.get("about", {})
@@ -88,7 +88,7 @@ class Cluster:
             is_stale = is_from_files or about.get("quorum") is False and not self.site.fault
             if not is_stale or not self.site.has_management:
                 return answer
-            if time.monotonic() > deadline:
+            if self.site.watch.clock_s > deadline:
                 raise Failed(f"voldctl {shlex.join(words)} has no current answer for {CURRENT_S} s: {answer.errors}")
             time.sleep(POLL_S)
 
