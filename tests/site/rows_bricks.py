@@ -55,12 +55,21 @@ def has_begun_to_heal(site: Site):
     return has_begun
 
 
+def await_new_bricks(site: Site) -> None:
+    """An interrupted command has not waited for them, and until they serve, a command that needs them is refused."""
+    cluster = site.cluster
+    if not site.conditions & DISRUPTIONS:
+        cluster.await_state("the new bricks serve", lambda: all(each["state"] != "down" for each in cluster.sets)
+                            and (cluster.is_replicated or cluster.are_bricks_up()))
+
+
 @row(2, ["volume add-brick"], refused_in=TASKS, when=lambda site: has_spare_disks(site)
      and len(site.cluster.entries()) < (SETS_MAX if site.cluster.is_replicated else PLAIN_BRICKS_MAX))
 def add_brick(site: Site, chance: random.Random) -> None:
     servers = spare_servers(site, chance)
     if len(servers) >= site.cluster.copies:
         volume(site, chance, "add-brick", *names([site.new_disk(server) for server in servers[:site.cluster.copies]]))
+        await_new_bricks(site)
 
 
 @row(0.7, ["volume set-weight"], needs=["several-sets"], refused_in=TASKS)
@@ -148,6 +157,8 @@ def replace_brick(site: Site, chance: random.Random) -> None:
     if servers := spare_servers(site, chance, entry):
         old, new = chance.choice(site.cluster.disks_of(entry)), site.new_disk(servers[0])
         volume(site, chance, "replace-brick", old.brick, new.brick, "start", wait_until=has_begun_to_heal(site))
+        if not site.cluster.is_replicated:  # A set serves without its new replica.
+            await_new_bricks(site)
 
 
 def renew(site: Site, chance: random.Random, disk: Disk) -> None:
