@@ -28,12 +28,13 @@ struct RestoreDisk {
     needs.room += more.room, needs.trimmed += more.trimmed;
     needs.transient_bytes = std::max(needs.transient_bytes, more.transient_bytes);
     needs.has_data = needs.has_data || more.has_data;
+    needs.makes_files = needs.makes_files || more.makes_files;
     needs.trimmable.insert(needs.trimmable.end(), more.trimmable.begin(), more.trimmable.end());
     needs.movable.insert(needs.movable.end(), more.movable.begin(), more.movable.end());
   }
 
-  // Data stops at brick.min-free, and records at half of it.
-  DiskRoom available(bool for_data) const {
+  // Data stops at brick.min-free, and records at half of it. The result is negative if the disk is below that floor.
+  DiskRoom above_floor(bool for_data) const {
     const uint64_t percent = space.reserve_blocks / std::max<uint64_t>(space.blocks / 100, 1);
     const auto reserved_bytes = static_cast<int64_t>(space.reserve_blocks * space.block_size);
     const auto reserved_inodes = static_cast<int64_t>(space.files / 100 * percent);
@@ -42,12 +43,15 @@ struct RestoreDisk {
         std::max(for_data ? reserved_inodes : reserved_inodes / 2, kRecordFloor.inodes)};
     // btrfs has no fixed number of inodes.
     const uint64_t inodes = space.files == 0 ? INT32_MAX : std::min<uint64_t>(space.files_free, INT32_MAX);
-    const DiskRoom above =
-        DiskRoom{static_cast<int64_t>(space.blocks_available * space.block_size), static_cast<int64_t>(inodes)} - floor;
+    const auto bytes = static_cast<int64_t>(space.blocks_available * space.block_size);
+    return DiskRoom{bytes, static_cast<int64_t>(inodes)} - floor;
+  }
+  DiskRoom available() const {
+    const DiskRoom above = above_floor(needs.has_data);
     return {std::max<int64_t>(above.bytes, 0), std::max<int64_t>(above.inodes, 0)};
   }
   DiskRoom needed() const { return needs.room + kRoomOfOneStep + DiskRoom{needs.transient_bytes, 0}; }
-  int64_t bytes_for_copies() const { return takes_files ? available(/*for_data=*/true).bytes - needed().bytes : 0; }
+  int64_t bytes_for_copies() const { return takes_files ? above_floor(/*for_data=*/true).bytes - needed().bytes : 0; }
 };
 
 Explained<std::map<Id, RestoreDisk>> disks_with(const RestoreJob& job, RestoreNeeds& needs) {
@@ -64,7 +68,7 @@ Explained<std::map<Id, RestoreDisk>> disks_with(const RestoreJob& job, RestoreNe
 
 // Trims if the restore would otherwise take more than half of what is left.
 void trim_if_short(const RestoreJob& job, RestoreDisk& disk, int64_t copied_bytes, TrimRequests& requests) {
-  const DiskRoom available = disk.available(disk.needs.has_data);
+  const DiskRoom available = disk.available();
   if (disk.needed().bytes + copied_bytes <= available.bytes / 2 && disk.needed().inodes <= available.inodes / 2) return;
   for (const Id& id : disk.needs.trimmable) requests[id].layer = job.files.revivable.at(id).inode.layer;
   disk.needs.room = disk.needs.room - disk.needs.trimmed;
@@ -84,11 +88,14 @@ tl::unexpected<std::string> too_few_bytes(const std::string& where, int64_t need
                              (needed + kMibBytes - 1) / kMibBytes, where, available / kMibBytes));
 }
 
+// A disk below its floor has to get above it before anything is written, even if the restore frees more than it takes.
 Explained<void> check_disk(const RestoreJob& job, const RestoreDisk& disk) {
-  const DiskRoom needed = disk.needed(), available = disk.available(disk.needs.has_data);
-  if (needed.bytes > available.bytes && disk.needs.room.bytes + disk.needs.transient_bytes > 0)
+  const BrickNeeds& needs = disk.needs;
+  const DiskRoom available = disk.available();
+  const DiskRoom needed = disk.needed() + (available - disk.above_floor(needs.has_data));
+  if (needed.bytes > available.bytes && (needs.has_data || needs.room.bytes + needs.transient_bytes > 0))
     return too_few_bytes(job.brick_in_words(disk.brick), needed.bytes, available.bytes);
-  if (needed.inodes > available.inodes && disk.needs.room.inodes > 0)
+  if (needed.inodes > available.inodes && (needs.makes_files || needs.room.inodes > 0))
     return explain(fmt::format("The restore needs {} inodes on {}, which has {} free.", needed.inodes,
                                job.brick_in_words(disk.brick), available.inodes));
   return {};

@@ -251,6 +251,7 @@ class NeedsEstimate {
       // New ids need a bucket in the layer, and those of directories one in the index.
       needs.room += kRoomWithBlock * ((makes_directories_ ? 2 : 0) + (makes_files_ ? 1 : 0));
       needs.has_data = needs.has_data || makes_files_;
+      needs.makes_files = makes_files_;
     }
   }
 

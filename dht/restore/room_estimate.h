@@ -27,6 +27,7 @@ struct BrickNeeds {
   DiskRoom room{};
   int64_t transient_bytes = 0;  // a truncation copies what it cuts off, before it frees that
   bool has_data = false;        // it writes or creates files, which stops earlier than records do
+  bool makes_files = false;
 
   std::vector<Id> trimmable{};  // revived files, by wire::SnapshotStep::kTrim
   DiskRoom trimmed{};           // the part of `room` that this saves

@@ -159,6 +159,25 @@ TEST(RestoreCases, Restore_ThatDestroysNothing_GoesWithoutAnUndoSnapshotThatDoes
   EXPECT_EQ(site.servers.site().list().snapshots.size(), 1U);
 }
 
+// The restore frees more than it takes, but that may not be enough to lift the disk above its floor.
+TEST(RestoreCases, DiskBelowItsFloor_RestoreThatAlsoRemoves_IsRefusedOrComplete) {
+  RestoreSite site({.bricks = 1, .file_system = "xfs", .disk_mib = 310});
+  site.run("head -c 70000 /dev/urandom >cut");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.run("truncate -s 3500 cut; head -c 300K /dev/urandom >new; sync new");
+  const Manifest before = manifest_of(site.root);
+  for (int free_blocks = 300; free_blocks < 1200; free_blocks += 100) {
+    site.servers.run_at({}, fmt::format("cd $d/.voldfs; rm -f ballast; sync -f .; "
+                                        "fallocate -l $((($(stat -f -c %a .) - {}) * 4))K ballast",
+                                        free_blocks));
+    const auto restored = site.try_restore(snapshot);
+    if (restored) break;
+    ASSERT_EQ(mismatches(manifest_of(site.root), before), "") << free_blocks << ": " << restored.error();
+  }
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
 TEST(RestoreCases, OverwrittenImage_OnAFullBtrfs_ComesBackThoughThatWritesBesideTheOldData) {
   RestoreSite site({.bricks = 1, .file_system = "btrfs", .disk_mib = 310});
   site.run("head -c 60M /dev/urandom >image");
