@@ -70,6 +70,8 @@ std::string conversion_obstacle(const Volume& volume, const status::Brick& live,
   if (directory.is_null()) return "cannot be examined. Is its disk mounted, and does voldmgmt run there?";
   if (!voter_in(directory).is_none())
     return "is still a replica of its former set. Let it start as a plain brick first.";
+  if (member_of(directory, "is_full") == true)
+    return "has too little free space or too few free inodes to become a replica. Make room on its disk first.";
   if (!volume.map.started) {
     if (member_of(directory, "has_sessions") != true) return "";
     return "was stopped while it had clients. Start the volume, unmount it everywhere, and give the command again.";

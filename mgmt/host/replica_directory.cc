@@ -74,6 +74,14 @@ bool has_sessions(const std::string& path) {
   return std::ranges::any_of(*names, [](const std::string& name) { return !name.starts_with('.'); });
 }
 
+// Whether a replica's own files fit: its journal and logs, and its index with a record for each inode.
+bool has_room_for_replica(const struct statfs& disk) {
+  constexpr uint64_t kFixedBytes = uint64_t{4} << 20, kFixedInodes = 128, kIndexRecordBytes = 32;
+  const uint64_t needed_bytes = kFixedBytes + (disk.f_files - disk.f_ffree) * kIndexRecordBytes;
+  const bool has_inodes = disk.f_files == 0 || disk.f_ffree >= kFixedInodes;  // btrfs has no fixed number.
+  return has_inodes && disk.f_bavail * static_cast<uint64_t>(disk.f_frsize) >= needed_bytes;
+}
+
 // Null if neither the directory nor the one above it can be opened.
 nlohmann::json describe_directory(const std::string& path, const std::string& boot) {
   const bool exists = ::access(path.c_str(), F_OK) == 0;
@@ -90,6 +98,7 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
                           {"holds_files", exists && holds_files(path)},
                           {"is_brick", ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0},
                           {"has_sessions", has_sessions(path)},
+                          {"is_full", !has_room_for_replica(kind)},
                           {"voter", voter_at(path).uuid()}};
   if (kind.f_type == EXT4_SUPER_MAGIC)
     facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory_for_trials(nearest))}});

@@ -269,6 +269,31 @@ TEST_F(ReplicaLifeFault, NewReplica_OnTooSmallADisk_IsRefused) {
   in(top_, "umount -l */d");
 }
 
+TEST_F(ReplicaLifeFault, Conversion_OfABrickOnAFullDisk_IsRefused) {
+  in(top_, fmt::format("mkdir {0}; mkfs.ext4 -q -b 4096 -I 256 -N 4096 -m 0 {0}.img 64M; mount -o loop {0}.img {0}",
+                       path("0:d")));
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("0:d/a"));
+  unmount(mnt_);
+  const auto leave = [&](int inodes, int kib) {
+    in(path("0:d"), fmt::format("rm -rf ballast; sync -f .; mkdir ballast; cd ballast; touch space; "
+                                "seq $(($(stat -f -c %d .) - {})) | xargs touch; "
+                                "fallocate -l $(($(stat -f -c %a .) * 4 - {}))K space",
+                                inodes, kib));
+  };
+  const std::string add = "add-brick vol replica 2 1:a force";
+  leave(0, 8192);
+  expect_refused(add, "Make room on its disk");
+  leave(300, 100);
+  expect_refused(add, "Make room on its disk");
+  leave(130, 4400);
+  volume(add);
+  in(path("0:d"), "rm -r ballast");
+  mnt_ = mount("vol");
+  ASSERT_NO_FATAL_FAILURE(expect_copies({"0:d/a", "1:a"}));
+  unmount(mnt_);
+  in(top_, "umount -l */d");
+}
+
 TEST_F(ReplicaLifeFault, ReplaceBrickStart_NeedsTheNewDiskMounted) {
   const auto mount_disk = [&](const char* disk) {
     in(top_, fmt::format("mkfs.ext4 -q -b 4096 -I 256 {0}.img 64M; mount -o loop {0}.img {0}", path(disk)));
