@@ -56,11 +56,14 @@ Result<bool> Router::has_flipped(const NodePtr& dir, uint32_t epoch, uint64_t ma
 Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, IfAbsent absent,
                                      const MakeDirRequest& make, const Caller& caller, wire::Reply* refusal,
                                      uint32_t epoch) {
-  if (topology_.is_gone(ordinal) && epoch != wire::kAnyEpoch)  // so the directory has flipped
-    return directories_.fetch_record(dir, caller).and_then([](const auto&) {
-      return Result<wire::Reply>(fail(wire::kEpochOld));
-    });
-  if (topology_.is_gone(ordinal)) return fail(absent == IfAbsent::kNoEntry ? ENOENT : int{wire::kStaleHandle});
+  const auto answer_for_gone = [&]() -> Result<wire::Reply> {
+    if (epoch == wire::kAnyEpoch) return fail(absent == IfAbsent::kNoEntry ? ENOENT : int{wire::kStaleHandle});
+    const auto record = directories_.fetch_record(dir, caller);  // The directory has flipped.
+    return fail(record ? Error(wire::kEpochOld) : record.error());
+  };
+  if (topology_.is_gone(ordinal)) return answer_for_gone();
+  // The mount may learn of the brick's removal only while it brings the directory there.
+  const auto not_brought = [&](Error error) { return topology_.is_gone(ordinal) ? answer_for_gone() : fail(error); };
   wire::Reply own_refusal;
   if (!refusal) refusal = &own_refusal;
   const auto join = [&] { return directories_.join(dir, ordinal, caller); };
@@ -72,7 +75,7 @@ Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, If
     // join the set first, or nobody would ask it for the name.
     if (absent == IfAbsent::kMaterialize && !dir->record().set.has(ordinal)) {
       auto joined = join_if_it_lives(join, dir, patience, caller);
-      if (!joined) return fail(joined.error());
+      if (!joined) return not_brought(joined.error());
       brought = std::move(*joined);
       ++tries;
     }
@@ -92,11 +95,12 @@ Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, If
     switch (code) {
       case wire::kDirAbsent: {
         if (absent == IfAbsent::kNoEntry) return fail(ENOENT);
+        if (topology_.is_gone(ordinal)) return answer_for_gone();
         // Home has removed the directory, or has lost it and gets it back.
         auto made = ordinal == dir->record().home
                         ? directories_.home_record(dir, caller).map([](const wire::DirRecord&) {})
                         : join_if_it_lives(materialize, dir, patience, caller);
-        if (!made) return fail(made.error());
+        if (!made) return not_brought(made.error());
         ++tries;
         break;
       }
