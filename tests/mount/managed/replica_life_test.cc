@@ -349,9 +349,11 @@ TEST_F(ReplicaLifeFaultSlow, Conversion_WaitsForAnUnknownWriter_AndNeedsItsDisk)
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
   unmount(mnt_);
   const std::string id = attempt("map vol").json().at("bricks").at(0).at("id");
-  unique_fd opened(::open(path("0:a/a/b/f1").c_str(), O_WRONLY | O_CLOEXEC));
   ASSERT_TRUE(comes_to_say([&] { return attempt("status vol clients"); }, "connected : 0"));
-  for (const char* line : {"stop vol", "add-brick vol replica 2 1:a force", "start vol"}) volume(line);
+  volume("stop vol");  // A running brick is write-protected.
+  unique_fd opened(::open(path("0:a/a/b/f1").c_str(), O_WRONLY | O_CLOEXEC));
+  ASSERT_TRUE(opened) << errno;
+  for (const char* line : {"add-brick vol replica 2 1:a force", "start vol"}) volume(line);
   const auto is_logged = [&](const char* text) { return logs().find(text) != std::string::npos; };
   ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return is_logged("a/b/f1\" is open for writing"); }));
 
