@@ -132,15 +132,17 @@ TEST_F(LocalReadsFault, OwnWrite_GivenUp_NoGrantIsAskedForUntilItsSlotIsFenced) 
   EXPECT_TRUE(comes_to_read_locally("later"));
 }
 
-TEST_F(LocalReadsFault, OwnRandomWritesAndAppends_ReadsMatchTheModel_AndMostAreLocal) {
+// Each read follows a write, so none would be local if the mount's own writes ended its grant. The share of local reads
+// is not asserted, because it depends on how many rounds fit into the pause between two grants.
+TEST_F(LocalReadsFault, OwnRandomWritesAndAppends_ReadsMatchTheModel_AndStayLocal) {
   writer_->release(written_, kRoot);
   writer_->tell_releases();
   std::mt19937_64 random(begin_with_seed());
   std::string model(200'000, '.');
   write(*reader_, read_, model);
-  constexpr size_t kRounds = 1'000;
-  size_t remote = 0;
-  for (size_t round = 0; round < kRounds; ++round) {
+  constexpr size_t kLocalReads = 700, kRoundsMax = 50'000;
+  size_t local = 0;
+  for (size_t round = 0; local < kLocalReads && round < kRoundsMax; ++round) {
     const uint32_t flags = (random() % 8 == 0 ? wire::kIoAppend : 0) | (random() % 4 != 0 ? wire::kIoGather : 0);
     const std::string data(1 + random() % 300, static_cast<char>('a' + random() % 26));
     const size_t offset = random() % model.size(), at = flags & wire::kIoAppend ? model.size() : offset;
@@ -150,9 +152,9 @@ TEST_F(LocalReadsFault, OwnRandomWritesAndAppends_ReadsMatchTheModel_AndMostAreL
     const size_t from = random() % 10 == 0 ? at : random() % model.size(), size = 1 + random() % 600;
     const RequestCount requests(*reader_);
     ASSERT_EQ(read(from, size), model.substr(from, size)) << "round " << round;
-    remote += requests.count();
+    if (requests.count() == 0) ++local;
   }
-  EXPECT_LT(remote, kRounds / 2);
+  EXPECT_EQ(local, kLocalReads);
 }
 
 TEST_F(LocalReadsFault, OwnGatheredWrite_IsRead) {
