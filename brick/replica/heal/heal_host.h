@@ -28,8 +28,8 @@ class HealHost {
   virtual bool defer(const DeferredRanges::Files& files) = 0;
   // Between two steps of a heal. It may rest, but not while frozen.
   virtual void pace() = 0;
-  // Each level doubles the delay of a change, and 0 ends it.
-  virtual void slow_writers(uint32_t level) = 0;
+  // Delays each change from now on. A delay of 0 ends that.
+  virtual void slow_writers(int64_t delay_us) = 0;
   // While frozen: waits until the replicas under verification have applied all updates. False: one has not.
   virtual bool await_applied() = 0;
   // Not frozen: the same for the updates that have begun, however long it takes. False: one has left.

@@ -36,7 +36,7 @@ class HealRounds {
         pipeline_(
             channel_, progress, options.batch_steps, [this](const Region& region) { add_wanted(region); },
             [this] {
-              if (slow_level_ == 0) host_.pace();  // a heal that cannot keep up with the writers does not rest
+              if (slowdown_us_ == 0) host_.pace();  // a heal that cannot keep up with the writers does not rest
             }),
         damage_(tree, quarantine, host, channel_, pipeline_, link.features()),
         maker_(tree, journal, pipeline_, damage_, deferral_, progress, options.listing_bytes, link.features()) {}
@@ -45,7 +45,7 @@ class HealRounds {
     auto healed = begin();
     if (healed && options_.reads_first) healed = read_first();
     if (healed) healed = converge();
-    if (slow_level_ > 0) host_.slow_writers(0);
+    if (slowdown_us_ > 0) host_.slow_writers(0);
     if (healed) return {};
     if (channel_.failure().empty()) channel_.abort("read " + maker_.failed_path(), healed.error());
     return explain(channel_.failure());
@@ -114,7 +114,9 @@ class HealRounds {
       const uint64_t cost_before = pipeline_.cost();
       if (auto done = run_round(host_.settled_position()); !done) return done;
       const uint64_t cost = pipeline_.cost() - cost_before;
-      if (cost <= kSmallRoundCost || boottime_ms() - start_ms <= kShortRoundMs || slow_level_ == kSlowLevelMax) {
+      const int64_t took_ms = boottime_ms() - start_ms;
+      unit_cost_us_ = took_ms * 1'000 / static_cast<int64_t>(std::max(cost, kSmallRoundCost));
+      if (cost <= kSmallRoundCost || took_ms <= kShortRoundMs || is_slowdown_exhausted_) {
         const auto finished = try_to_finish();
         if (!finished) return fail(finished.error());
         if (*finished) return {};
@@ -315,8 +317,11 @@ class HealRounds {
     damage_.note_changed(Region::all_from(first));
   }
 
+  // A delay far below the heal's own time for the same change would have no effect, and each step costs a round.
   void slow_writers_further() {
-    if (slow_level_ < kSlowLevelMax) host_.slow_writers(++slow_level_);
+    is_slowdown_exhausted_ = slowdown_us_ == kSlowdownMaxUs;
+    slowdown_us_ = std::clamp(std::max(2 * slowdown_us_, unit_cost_us_), kSlowdownMinUs, kSlowdownMaxUs);
+    host_.slow_writers(slowdown_us_);
   }
 
   Tree& tree_;
@@ -339,7 +344,9 @@ class HealRounds {
   uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
   bool has_searched_names_ = false, is_name_search_due_ = false;
   uint64_t explanations_left_ = 0;  // to be sent; none while the target must stay as it is
-  uint32_t slow_level_ = 0;
+  int64_t unit_cost_us_ = 0;        // what an inode, an entry or a block has taken in the last ordinary round
+  int64_t slowdown_us_ = 0;
+  bool is_slowdown_exhausted_ = false;  // even the longest delay has not let the rounds shrink
   int64_t checkpointed_ms_ = boottime_ms();
 };
 

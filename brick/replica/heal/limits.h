@@ -36,7 +36,8 @@ inline constexpr int64_t kEmptyStagingBytesMax = int64_t{64} << 10;
 // Updates are frozen after a round that was this small, in inodes, entries and blocks, or this short.
 inline constexpr uint64_t kSmallRoundCost = 256;
 inline constexpr int64_t kShortRoundMs = 100;
-inline constexpr uint32_t kSlowLevelMax = 12;
+// The bounds of the delay that a heal imposes on each change while it does not gain on the writers.
+inline constexpr int64_t kSlowdownMinUs = 100, kSlowdownMaxUs = 100'000;
 // So many last rounds may take too long before the heal fails.
 inline constexpr int kFreezesMax = 10;
 

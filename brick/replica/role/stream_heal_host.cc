@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "brick/base/check.h"
-#include "brick/replica/stream/limits.h"
+#include "brick/replica/role/limits.h"
 
 namespace voldfs::replica {
 
@@ -41,9 +41,8 @@ void StreamHealHost::follow(Position position) {
   for (const Id& target : targets_) term_.commits.keep_after(target, position.index);
 }
 
-void StreamHealHost::slow_writers(uint32_t level) {
-  if (is_slow_ != nullptr && is_slow_->load()) level = 0;
-  const int64_t wanted_us = level == 0 ? 0 : kSlowdownFirstUs << (std::min(level, kSlowdownLevelMax) - 1);
+void StreamHealHost::slow_writers(int64_t delay_us) {
+  const int64_t wanted_us = is_slow_ != nullptr && is_slow_->load() ? 0 : delay_us;
   term_.sequencer.add_slowdown(wanted_us - std::exchange(slowdown_us_, wanted_us));
 }
 

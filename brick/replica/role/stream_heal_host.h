@@ -22,7 +22,7 @@ class StreamHealHost final : public HealHost {
   void follow(Position position) override;
   bool defer(const DeferredRanges::Files& files) override;
   void pace() override;
-  void slow_writers(uint32_t level) override;
+  void slow_writers(int64_t delay_us) override;
   bool await_applied() override;
   bool catch_up() override;
   bool give_way(const Item& damaged) override { return term_.damage.give_way(damaged); }

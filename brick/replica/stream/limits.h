@@ -46,10 +46,7 @@ inline constexpr int64_t kCheckpointEveryMs = 30'000;
 inline constexpr uint64_t kBurstBytes = uint64_t{16} << 20;
 inline constexpr int64_t kBurstEndMs = 2'000;
 
-// While a heal does not gain on the writers, each change and each kSlowdownBytes take this long, doubled with each
-// level.
-inline constexpr int64_t kSlowdownFirstUs = 100;
+// When a heal slows the writers, a change is delayed once, and again for each piece of its data of this size.
 inline constexpr size_t kSlowdownBytes = size_t{64} << 10;
-inline constexpr uint32_t kSlowdownLevelMax = 11;
 
 }  // namespace voldfs::replica

@@ -2,6 +2,7 @@
 #include <sys/sysmacros.h>
 
 #include <fstream>
+#include <set>
 
 #include "brick/replica/heal/limits.h"
 #include "tests/lib/eventually.h"
@@ -405,17 +406,21 @@ TEST_F(Heal, SteadyWriters_DoNotKeepItFromEnding) {
   }
 }
 
-TEST_F(Heal, RoundsThatDoNotShrink_DelayTheWriters) {
-  uint32_t level = 0;
+TEST_F(Heal, RoundsThatDoNotShrink_DelayTheWriters_AsLongAsTheHealTakesAndThenLonger) {
+  constexpr int64_t kLinkMs = 500, kRoundCostMax = 1'000;
+  std::set<int64_t> delays_us;
+  primary->ignores_delay = true;  // the writes below are part of the round's time
   write_files("", 200, 10);
   heal_and_compare({.freeze_ms = 60'000}, [&](HealMessage type) {
-    level = std::max(level, primary->slow_level());
-    if (type != HealMessage::kRetry || level >= 2 || primary->is_frozen()) return true;
+    if (primary->delay_us() > 0) delays_us.insert(primary->delay_us());
+    if (type != HealMessage::kRetry || delays_us.size() >= 2 || primary->is_frozen()) return true;
     write_files("", 200, 10);
-    std::this_thread::sleep_for(std::chrono::milliseconds(110));  // a slow link
+    std::this_thread::sleep_for(std::chrono::milliseconds(kLinkMs));  // a slow link
     return true;
   });
-  EXPECT_GE(level, 2U);
+  ASSERT_GE(delays_us.size(), 2U);
+  EXPECT_GE(*delays_us.begin(), kLinkMs * 1'000 / kRoundCostMax);
+  EXPECT_GE(*delays_us.rbegin(), 2 * *delays_us.begin());
 }
 
 TEST_F(Heal, StalledLastRound_ThawsAndIsRepeated) {

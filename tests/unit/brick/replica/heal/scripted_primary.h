@@ -58,7 +58,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
 
   store::Disk& disk() { return disk_; }
   bool is_frozen() const { return is_frozen_; }
-  uint32_t slow_level() const { return slow_level_; }
+  int64_t delay_us() const { return delay_us_; }
   bool leads(JournaledTree& replica) const { return followers_.contains(&replica); }
   void drop(JournaledTree& replica) { followers_.erase(&replica); }
   // For a replica that is where the primary was before its term.
@@ -107,12 +107,12 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     const auto result = replica::heal(self_.tree(), self_.journal(), self_.quarantine(), link, *this, done, options);
     link.shut_down();
     EXPECT_FALSE(is_frozen_);
-    EXPECT_EQ(slow_level_, 0U);
+    EXPECT_EQ(delay_us_, 0);
     return {result ? "" : result.error(), done.is_full, done.items_done, done.bytes_read, done.bytes_sent, requests};
   }
 
   Result<Ticket> begin(std::span<const Item> items, size_t) override {
-    if (slow_level_ > 0) std::this_thread::sleep_for(std::chrono::microseconds(50 << slow_level_));
+    if (!ignores_delay) std::this_thread::sleep_for(std::chrono::microseconds(delay_us_));
     std::unique_lock lock(mutex_);
     changed_.wait(lock, [&] { return !is_frozen_; });
     ++under_way_;
@@ -166,7 +166,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     EXPECT_TRUE(target_->journal().state() == (TreeState{Condition::kExact, position}));
     followers_.try_emplace(target_, target_->tree());
   }
-  void slow_writers(uint32_t level) override { slow_level_ = level; }
+  void slow_writers(int64_t delay_us) override { delay_us_ = delay_us; }
   bool await_applied() override { return true; }
   bool catch_up() override { return settled_position() != Position(); }
   void pace() override {}
@@ -180,7 +180,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
   uint64_t link_features = kLinkFeatures;
-  bool has_successor = false, has_served = false;
+  bool has_successor = false, has_served = false, ignores_delay = false;
   DeferredRanges deferred;
   std::atomic<int> freezes = 0;  // that last longer than it takes to learn a position
 
@@ -192,7 +192,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   Position position_;
   int under_way_ = 0;
   std::atomic<bool> is_frozen_ = false;
-  std::atomic<uint32_t> slow_level_ = 0;
+  std::atomic<int64_t> delay_us_ = 0;
   std::map<JournaledTree*, UpdateApplier> followers_;
   RecordingDisk disk_;
 };
