@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <system_error>
 #include <thread>
 
 #include "dht/restore/restore_job.h"
@@ -121,7 +120,7 @@ Explained<void> check_not_protected(const RestoreJob& job) {
       const int code = is_protected.error().code;
       return explain(fmt::format(
           "{} cannot be examined: {}.", probe.path_of(id),
-          code == ENOENT || code == ESTALE ? "it has changed meanwhile" : std::generic_category().message(code)));
+          code == ENOENT || code == ESTALE ? "it has changed meanwhile" : cause_in_words(is_protected.error())));
     }
     if (*is_protected) paths.push_back(probe.path_of(id));
     if (auto going = job.steps.advance(0); !going) return explain(job.pair.describe(going.error()));

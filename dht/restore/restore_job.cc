@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <system_error>
-
 #include "dht/components.h"
 
 namespace voldfs::dht {
@@ -21,7 +19,7 @@ std::string RestoreJob::brick_in_words(SubvolumeId brick) const {
 }
 
 tl::unexpected<std::string> RestoreJob::no_answer_from(SubvolumeId brick, Error error) const {
-  return explain(fmt::format("Cannot ask {}: {}.", brick_in_words(brick), std::generic_category().message(error.code)));
+  return explain(fmt::format("Cannot ask {}: {}.", brick_in_words(brick), cause_in_words(error)));
 }
 
 Result<wire::Reply> RestoreJob::take_step(SubvolumeId brick, const wire::SnapshotControlBody& body,

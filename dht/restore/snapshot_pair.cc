@@ -94,13 +94,15 @@ Explained<SnapshotPair> SnapshotPair::open(Volume& volume, const Snapshot& older
   return pair;
 }
 
+std::string cause_in_words(Error error) { return std::generic_category().message(error.is_errno() ? error.code : EIO); }
+
 std::string SnapshotPair::describe(Error error) const {
   if (error.code == ECANCELED) return "The comparison was interrupted.";
   if (error.code == ENOTUNIQ)
     return "A directory has the id of a file, by damage or a modified client. Remove the directories that you do not know, or copy the files from .snaps.";
   const std::string cause = error.code == ESTALE ? "one of them has been deleted"
                             : error.code == EIO  ? "a brick is down, or cannot read its part. Run voldctl doctor"
-                                                 : std::generic_category().message(error.code);
+                                                 : cause_in_words(error);
   return fmt::format("Cannot compare the snapshots {} and {}: {}.", older.snapshot().name, newer.snapshot().name,
                      cause);
 }

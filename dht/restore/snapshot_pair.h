@@ -69,6 +69,9 @@ Result<std::optional<StatById>> stat_by_id(const SnapshotReader& reader, const I
                                            const std::vector<SubvolumeId>& bricks, uint32_t until = 0,
                                            const wire::Handle& handle = {});
 
+// The text of an errno. A status of the wire protocol reads as EIO, which is what a mount would return for it.
+std::string cause_in_words(Error error);
+
 inline bool have_same_mtime(const wire::Attr& a, const wire::Attr& b) {
   return a.mtime == b.mtime && a.mtime_ns == b.mtime_ns;
 }

@@ -6,7 +6,6 @@
 #include <cstdio>
 #include <map>
 #include <optional>
-#include <system_error>
 
 #include "dht/components.h"
 #include "dht/names/brick_sync.h"
@@ -29,7 +28,7 @@ class TreeWriter {
       if (auto done = (this->*phase)(); !done) return done;
     Components& parts = job_.volume.components();
     if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
-      return explain(fmt::format("Cannot sync the bricks: {}.", std::generic_category().message(synced.error().code)));
+      return explain(fmt::format("Cannot sync the bricks: {}.", cause_in_words(synced.error())));
     return {};
   }
 
@@ -48,7 +47,7 @@ class TreeWriter {
     if (code == ECANCELED) return explain("The restore was interrupted.");
     const std::string cause = code == ESTALE  ? "it has changed meanwhile, or a snapshot has been deleted"
                               : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
-                                              : std::generic_category().message(code);
+                                              : cause_in_words(step.error());
     return explain(fmt::format("Cannot restore {}: {}.", tree.path_of(name), cause));
   }
 

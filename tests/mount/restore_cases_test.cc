@@ -2,8 +2,12 @@
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
+#include <random>
+#include <thread>
+
 #include "brick/base/unique_fd.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/seed.h"
 #include "tests/mount/restore_site.h"
 
 namespace voldfs::test {
@@ -175,6 +179,28 @@ TEST(RestoreCasesSlow, RemovedTree_OfMoreFilesThanAPageHas_ComesBack) {
   const auto snapshot = site.take();
   site.run("find d -type f -delete");
   EXPECT_EQ(site.restore(snapshot).files_revived, 17'000U);
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
+// The primary is killed beside the restore, so that a request is under way, or a file is being rewritten.
+TEST(RestoreCasesFault, Restore_WhosePrimaryIsKilled_GoesOn) {
+  RestoreSite site({.bricks = 1, .replicas = Replicas::kThree});
+  site.run("mkdir kept gone; for f in $(seq 40); do seq 9999 >kept/$f; echo $f >gone/$f; done");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.run("rm -r gone; for f in $(seq 40); do echo x >kept/$f; touch new$f; done");
+  const uint64_t step = std::mt19937_64(begin_with_seed())() % 100;
+  const SnapshotServers::Server primary = site.servers.primary(0);
+  std::jthread killer;
+  const auto kill_once = [&](const dht::RestoreProgress& now) {
+    if (now.phase == dht::RestorePhase::kRestoring && now.done >= step && !killer.joinable())
+      killer = std::jthread([&] { site.servers.kill(primary); });
+    return true;
+  };
+  const auto result = site.try_restore(snapshot, {.progress = kill_once});
+  ASSERT_TRUE(result) << result.error();
+  ASSERT_TRUE(killer.joinable());
+  killer.join();
   EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
 }
 

@@ -19,7 +19,12 @@ Session::Session(std::unique_ptr<SlotFile> slots, uint32_t lease_ms, bool restor
     // A request that began and noted nothing has changed nothing: it may come again with its sequence.
     slots_[i].newest = file_->sequence(i);
   }
+  is_restoring_ = file_->header().restores != 0;
   save_lease();
+}
+
+void Session::set_restoring() {
+  if (!is_restoring_.exchange(true)) file_->note_restore();
 }
 
 void Session::end() {

@@ -57,7 +57,7 @@ class Session {
   bool reaches_all() const { return reaches_all_.load(); }  // wire::kRequestFlagReachesAll of its last heartbeat
   void set_reaches_all(bool reaches) { reaches_all_.store(reaches); }
   bool is_restoring() const { return is_restoring_.load(); }  // wire::SnapshotStep::kBeginRestore
-  void set_restoring() { is_restoring_.store(true); }
+  void set_restoring();
   uint32_t grants_ms() const { return recalls_names() ? std::min(lease_ms_, wire::kGrantsMsMax) : lease_ms_; }
   // As touch(), and prolongs the grants too. For heartbeats and new control connections.
   void renew() {

@@ -106,7 +106,8 @@ Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) 
     }
     if (!file) return fail(file.error());
     recover_slots(store, **file, recover_intent, to_count);
-    if (wire::caches_nothing((*file)->header().client)) {  // nor has it anything to reclaim
+    // Only a restore needs its slots and its open files again, as a mount does.
+    if (wire::caches_nothing((*file)->header().client) && (*file)->header().restores == 0) {
       remove_file(name);
       continue;
     }

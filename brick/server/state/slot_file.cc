@@ -23,7 +23,7 @@ size_t file_bytes(uint32_t slots) { return kSlotFileHeader + size_t{slots} * kSl
 
 void fill_header(void* memory, const Id& boot, uint64_t session, const Id& client, uint32_t slots) {
   auto* header = static_cast<SlotFileHeader*>(memory);
-  *header = {0, session, client, slots, kSlotBytes, 0, boot, 1, 0};
+  *header = {0, session, client, slots, kSlotBytes, 0, boot, 1, 0, 0};
   // Last, so that a file that was cut before it is no session.
   std::atomic_ref(header->magic).store(kSlotFileMagic, std::memory_order_release);
 }
@@ -116,6 +116,11 @@ void SlotFile::set_write_grants(bool may_reclaim) {
   const std::atomic_ref saved(header_->write_grants);
   if (frozen() || saved.load() == uint64_t{may_reclaim}) return;
   writer_.store(&header_->write_grants, sizeof header_->write_grants, [&] { saved.store(may_reclaim); });
+}
+
+void SlotFile::note_restore() {
+  if (frozen()) return;
+  writer_.store(&header_->restores, sizeof header_->restores, [&] { std::atomic_ref(header_->restores).store(1); });
 }
 
 SlotState SlotFile::state(uint32_t slot) const {

@@ -31,8 +31,9 @@ struct SlotFileHeader {
   Id boot;
   uint64_t lockless;  // 1: it was given no lock, and has none to reclaim; 0: it may have some, also in older files
   uint64_t write_grants;  // 1: it has some, and its client knows of every one that it has lost
+  uint64_t restores;      // 1: its client restores a snapshot
 };
-static_assert(sizeof(SlotFileHeader) == 80);
+static_assert(sizeof(SlotFileHeader) == 88);
 
 struct SlotRecord {
   uint64_t sequence;
@@ -67,6 +68,7 @@ class SlotFile {
   void set_lease_end(int64_t boottime_ms);  // stays on this replica, and never blocks
   void note_locks();  // the session may have some from now on
   void set_write_grants(bool may_reclaim);
+  void note_restore();
   uint32_t slots() const { return header_->slots; }
 
   SlotState state(uint32_t slot) const;
