@@ -288,12 +288,13 @@ Explained<void> take_lock(BrickScan& scan) {
   if (!scan.lock && errno != ENOENT)
     return explain("Cannot tell whether " + scan.path + " is being served: .voldfs/lock: " + std::strerror(errno) +
                    ".");
-  // The lock is kept as a shared one, which still excludes servers and other checks. voldmgmt takes the holder of an
-  // exclusive one for the brick's server, and ends it if the volume is stopped.
-  const auto take = [&](int kind) { return ::flock(scan.lock.get(), kind | LOCK_NB) == 0; };
-  if (scan.lock && !(take(LOCK_EX) && take(LOCK_SH))) {
+  // A shared lock excludes servers. It must not be exclusive even for a moment: voldmgmt takes the holder of an
+  // exclusive one for the brick's server, and ends it if the volume is stopped. So checks exclude each other elsewhere.
+  if (scan.lock && ::flock(scan.lock.get(), LOCK_SH | LOCK_NB) != 0) {
     return explain(scan.path + " is being served: stop its voldbrick first, the check is an offline one.");
   }
+  if (::flock(scan.dot.get(), LOCK_EX | LOCK_NB) != 0)
+    return explain(scan.path + " is already being checked. Name each brick once, and wait for any other voldcheck to end.");
   return {};
 }
 

@@ -43,6 +43,12 @@ TEST_F(CheckTest, RunningCheck_ExcludesOthers_AndIsNotTakenForTheServer) {
   EXPECT_EQ(::getpid(), process_of_brick(path(1)));
 }
 
+TEST_F(CheckTest, Check_NeedsNoExclusiveLock_EvenForAMoment) {
+  const unique_fd lock(::open((path(1) + "/.voldfs/lock").c_str(), O_RDWR | O_CREAT, 0600));
+  ASSERT_EQ(0, ::flock(lock.get(), LOCK_SH));
+  EXPECT_TRUE(scan_brick(path(1)).has_value());
+}
+
 TEST_F(CheckTest, LockCannotBeOpened_IsRefused) {
   std::filesystem::remove(path(1) + "/.voldfs/lock");
   std::filesystem::create_symlink("lock", path(1) + "/.voldfs/lock");
