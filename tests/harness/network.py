@@ -114,7 +114,10 @@ def add_tun_pair(port: str, link: Link, chance: random.Random) -> None:
 
 def forward(other_end: dict[int, int], link: Link, chance: random.Random) -> int:
     """Passes packets between two TUN devices until the process is killed."""
-    os.setpriority(os.PRIO_PROCESS, 0, -20)  # A real wire does not wait for a CPU.
+    # A real wire does not wait for a CPU, and takes none from its hosts. Linux may divide the CPUs among sessions first
+    # (autogroup), and within the hosts' session this priority would starve their daemons.
+    os.setsid()
+    os.setpriority(os.PRIO_PROCESS, 0, -20)
     delay_s = link.round_trip_ms / 2000
     queue: deque[tuple[float, int, bytes]] = deque()
     while True:
