@@ -290,11 +290,15 @@ Explained<void> take_lock(BrickScan& scan) {
                    ".");
   // A shared lock excludes servers. It must not be exclusive even for a moment: voldmgmt takes the holder of an
   // exclusive one for the brick's server, and ends it if the volume is stopped. So checks exclude each other elsewhere.
-  if (scan.lock && ::flock(scan.lock.get(), LOCK_SH | LOCK_NB) != 0) {
-    return explain(scan.path + " is being served: stop its voldbrick first, the check is an offline one.");
-  }
+  const auto refusal = [&](const char* if_held) {
+    const int error = errno;
+    if (error == EWOULDBLOCK) return explain(scan.path + if_held);
+    return explain(scan.path + " cannot be locked: " + std::strerror(error) + ".");
+  };
+  if (scan.lock && ::flock(scan.lock.get(), LOCK_SH | LOCK_NB) != 0)
+    return refusal(" is being served: stop its voldbrick first, the check is an offline one.");
   if (::flock(scan.dot.get(), LOCK_EX | LOCK_NB) != 0)
-    return explain(scan.path + " is already being checked. Name each brick once, and wait for any other voldcheck to end.");
+    return refusal(" is already being checked. Name each brick once, and wait for any other voldcheck to end.");
   return {};
 }
 
