@@ -4,6 +4,7 @@
 #include <signal.h>
 
 #include <atomic>
+#include <future>
 #include <iostream>
 #include <string>
 #include <vector>
@@ -114,6 +115,17 @@ class ReplicaLifeFault : public ManagedVolume {
   void expect_said(const std::string& noun, const std::string& text) const {
     EXPECT_TRUE(comes_to_say([&] { return ctl(nodes_[0], {noun}); }, text)) << text << "\n" << ctl(nodes_[0], {noun});
   }
+  // Runs voldctl while these bricks stand still for longer than a status waits for them.
+  Output with_late_answers(const std::vector<std::string>& bricks, const std::vector<std::string>& words) const {
+    std::vector<pid_t> late;
+    late.reserve(bricks.size());
+    for (const std::string& brick : bricks) late.push_back(brick_pid(path(brick)));
+    for (const pid_t each : late) EXPECT_TRUE(each != 0 && ::kill(each, SIGSTOP) == 0);
+    auto command = std::async(std::launch::async, [&] { return ctl(nodes_[0], words); });
+    EXPECT_EQ(command.wait_for(1500ms), std::future_status::timeout) << "It has not waited for the bricks.";
+    for (const pid_t each : late) EXPECT_TRUE(each != 0 && ::kill(each, SIGCONT) == 0);
+    return command.get();
+  }
   Json third_port() const { return attempt("map vol").json().at("bricks").at(0).at("replicas").at(2).at("port"); }
   std::string put_aside(const std::string& directory) {
     std::string aside = top_ + "/aside" + std::to_string(++asides_);
@@ -164,6 +176,24 @@ TEST_F(ReplicaLifeFault, DamagedCopy_IsRepairedAndTold_AndItsEntryIsListedAndDis
   EXPECT_FALSE(fs::exists(copy));
   for (Node& node : nodes_) start_node(node);
   EXPECT_THAT(volume("heal vol info"), testing::Not(HasSubstr("Damage")));
+}
+
+TEST_F(ReplicaLifeFault, Changes_WaitForBricksThatAnswerLate) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  volume("set vol brick.write-protect off");
+  in(path("1:a"), "echo rot > a/f2");
+  in(mnt_, "echo more >> a/f2");
+  tree_ = tree(mnt_);
+  expect_said("events", "replica.damage");
+  expect_copies({"0:a", "1:a", "2:a"});
+
+  const Output discarded = with_late_answers({"1:a"}, {"volume", "quarantine", "vol", "discard", "all"});
+  EXPECT_EQ(discarded.code, 0) << discarded;
+  EXPECT_THAT(discarded.out, HasSubstr("Entries discarded: 1"));
+  ASSERT_TRUE(settles());
+  const Output promoted = with_late_answers({"0:a", "1:a", "2:a"}, {"volume", "promote", "vol", spec(nodes_[2], "a")});
+  EXPECT_EQ(promoted.code, 1) << promoted;
+  expect_copies({"0:a", "1:a", "2:a"});
 }
 
 TEST_F(ReplicaLifeFault, Create_ChecksItsWordsAndBricks) {

@@ -163,7 +163,8 @@ Explained<Report> manage_quarantine(const Place& place, const VerbLine& line) {
     return declined("volume quarantine");
   if (discards && !confirm(place, "A discarded copy may be the only sound one of its file. Do you want to continue?"))
     return declined("volume quarantine");
-  auto volume = ReplicatedVolume::read(place, name);
+  auto volume = ReplicatedVolume::read(
+      place, name, discards || restores ? ReplicatedVolume::Use::kChange : ReplicatedVolume::Use::kReport);
   auto report = volume.and_then([&](ReplicatedVolume& each) -> Explained<Report> {
     const std::vector<ReplicaQuarantine> all = read_quarantines(each);
     if (restores) return restore_entry(all, line["ID"], file);

@@ -17,14 +17,16 @@ constexpr const char* kPromotionRisk =
 constexpr const char* kLowMinimumRisk =
     "Until another replica is in sync, changes may be on one disk only, and are lost with it.";
 
-// Runs `work` on the volume, and puts the verb's title before its refusal, or with `says_success` also its text.
-Explained<Report> run_on_replicas(const Place& place, const char* verb, const std::string& name, bool says_success,
+// Runs `work` on the volume, and puts the verb's title before its refusal, and before the text of a change.
+Explained<Report> run_on_replicas(const Place& place, const char* verb, const std::string& name,
+                                  ReplicatedVolume::Use use,
                                   const std::function<Explained<Report>(ReplicatedVolume&)>& work) {
-  auto volume = ReplicatedVolume::read(place, name);
+  auto volume = ReplicatedVolume::read(place, name, use);
   auto report = volume ? work(*volume) : explain(volume.error());
   if (!report) return explain(fmt::format("volume {}: {}: failed: {}", verb, name, report.error()));
   const char* const outcome = report->exit_code == kExitDone ? "success" : "incomplete";
-  if (says_success) report->text.insert(0, fmt::format("volume {}: {}: {}\n", verb, name, outcome));
+  if (use == ReplicatedVolume::Use::kChange)
+    report->text.insert(0, fmt::format("volume {}: {}: {}\n", verb, name, outcome));
   report->json["volume"] = name;
   return report;
 }
@@ -158,34 +160,35 @@ Explained<Report> force_promotion(ReplicatedVolume& volume, const std::string& b
 Explained<Report> heal_volume(const Place& place, const VerbLine& line) {
   const std::string name = line["NAME"];
   if (line.has("info")) {
-    return run_on_replicas(place, "heal", name, false, [&](const ReplicatedVolume& volume) {
+    return run_on_replicas(place, "heal", name, ReplicatedVolume::Use::kReport, [&](const ReplicatedVolume& volume) {
       return show_heal_info(volume, name, line.keywords.back());
     });
   }
   if (line.has("source") && !confirm(place, "Where the copies differ and have no majority, " + line[kBrickTerm] +
                                                 " overwrites the others. Do you want to continue?"))
     return declined("volume heal");
-  auto report =
-      run_on_replicas(place, "heal", name, true, [&](ReplicatedVolume& volume) { return begin_heal(volume, line); });
+  auto report = run_on_replicas(place, "heal", name, ReplicatedVolume::Use::kChange,
+                                [&](ReplicatedVolume& volume) { return begin_heal(volume, line); });
   if (report) report->text += "It runs in the background. To follow it: voldctl volume heal " + name + " info\n";
   return report;
 }
 
 Explained<Report> hand_over(const Place& place, const VerbLine& line) {
-  return run_on_replicas(place, "hand-over", line["NAME"], true,
+  return run_on_replicas(place, "hand-over", line["NAME"], ReplicatedVolume::Use::kChange,
                          [&](ReplicatedVolume& volume) { return move_primary(volume, line); });
 }
 
 Explained<Report> lower_min_in_sync(const Place& place, const VerbLine& line) {
   if (!confirm(place, std::string(kLowMinimumRisk) + " Do you want to continue?"))
     return declined("volume min-in-sync");
-  auto report = run_on_replicas(place, "min-in-sync", line["NAME"], true, serve_with_one_copy);
+  auto report =
+      run_on_replicas(place, "min-in-sync", line["NAME"], ReplicatedVolume::Use::kChange, serve_with_one_copy);
   if (report && place.script) add_note(*report, kLowMinimumRisk);
   return report;
 }
 
 Explained<Report> promote_replica(const Place& place, const VerbLine& line) {
-  return run_on_replicas(place, "promote", line["NAME"], true, [&](ReplicatedVolume& volume) {
+  return run_on_replicas(place, "promote", line["NAME"], ReplicatedVolume::Use::kChange, [&](ReplicatedVolume& volume) {
     return force_promotion(volume, line["BRICK"], line.has("force") || line.has("--force"));
   });
 }

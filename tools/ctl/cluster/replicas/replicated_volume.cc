@@ -6,6 +6,7 @@
 #include "brick/base/clock.h"
 #include "brick/base/text/user_text.h"
 #include "mgmt/host/brick_path.h"
+#include "tools/ctl/cluster/client/late_bricks.h"
 #include "tools/ctl/cluster/client/volume_change.h"
 
 namespace voldfs::ctl {
@@ -17,8 +18,8 @@ constexpr std::chrono::milliseconds kRolePoll{100};
 
 }  // namespace
 
-Explained<ReplicatedVolume> ReplicatedVolume::read(const Place& place, const std::string& name) {
-  auto reading = read_cluster(place, true, name);
+Explained<ReplicatedVolume> ReplicatedVolume::read(const Place& place, const std::string& name, Use use) {
+  auto reading = use == Use::kChange ? read_before_change(place, name) : read_cluster(place, true, name);
   if (!reading) return explain(reading.error());
   ReplicatedVolume volume(place, name);
   volume.reading_ = *reading;

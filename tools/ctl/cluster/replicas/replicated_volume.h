@@ -14,8 +14,13 @@ namespace voldfs::ctl {
 // Needs no voldmgmt. One thread.
 class ReplicatedVolume {
  public:
-  // Answers within a second. `place` outlives the result.
-  static Explained<ReplicatedVolume> read(const Place& place, const std::string& name);
+  enum class Use {
+    kReport,  // answers within a second
+    kChange,  // waits for replicas that answer late
+  };
+
+  // `place` outlives the result.
+  static Explained<ReplicatedVolume> read(const Place& place, const std::string& name, Use use);
 
   const Reading& reading() const { return reading_; }
   const Json& json() const { return volume_; }  // as in the state

@@ -7,6 +7,7 @@
 #include "brick/base/text/user_text.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/client/late_bricks.h"
 #include "tools/ctl/cluster/client/volume_change.h"
 #include "tools/ctl/cluster/settings/snapshot_switch.h"
 #include "tools/ctl/cluster/snapshots/catalog.h"
@@ -48,7 +49,7 @@ const char* obstacle_to_snapshot(const status::Brick& live) {
 }
 
 Explained<void> check_ready_for_snapshot(const Place& place, const std::string& name) {
-  auto reading = read_cluster(place, true, name);
+  auto reading = read_before_change(place, name);
   const auto volumes = reading ? take_one_volume(*reading, name) : explain(reading.error());
   if (!volumes) return explain(volumes.error());
   const Json& map = volumes->at(name).at("map");
