@@ -71,14 +71,20 @@ void examine_comparisons(const std::string& volume, const std::string& subject, 
   if (!last.sweep_error.empty())
     warn("cannot be swept for damage. " + printable(last.sweep_error), "Remove the cause, and verify it");
   if (!set.primary.verified_at.has_value()) return;
-  int64_t verified_at = 0, swept_at = 0;
-  for (const status::Replica& report : set.reports)
-    verified_at = std::max(verified_at, *report.verified_at), swept_at = std::max(swept_at, *report.swept_at);
   const int64_t now = std::time(nullptr);
+  // A date in the future comes from a clock that was ahead, and proves nothing. Bricks of 0.4.0 still report those.
+  const auto if_past = [now](int64_t date) { return date - kDaySeconds > now ? 0 : date; };
+  int64_t verified_at = 0, swept_at = 0;
+  for (const status::Replica& report : set.reports) {
+    verified_at = std::max(verified_at, if_past(*report.verified_at));
+    swept_at = std::max(swept_at, if_past(*report.swept_at));
+  }
   if (now - verified_at > kVerifiedDaysMax * kDaySeconds)
-    warn(fmt::format("is overdue for a verification: none has ended in {} days.", kVerifiedDaysMax), "To run one");
+    warn(fmt::format("is overdue for a verification: none is known to have ended in the last {} days.",
+                     kVerifiedDaysMax),
+         "To run one");
   else if (now - swept_at > kSweptDaysMax * kDaySeconds)
-    warn(fmt::format("is overdue for a sweep: none has ended in {} days.", kSweptDaysMax),
+    warn(fmt::format("is overdue for a sweep: none is known to have ended in the last {} days.", kSweptDaysMax),
          "A verification includes one");
 }
 

@@ -232,6 +232,12 @@ def verifications(build, work):
     site.expect_said("doctor", "overdue for a verification")
     expect_metric(f"verified_timestamp_seconds.* {long_ago}")
 
+    # A date from a clock that was ahead proves nothing.
+    for node in site.nodes:
+        os.utime(node.brick / ".voldfs/replica/verified", (long_ago + 400 * 86400,) * 2)
+    site.expect_said("doctor", "overdue for a verification")
+    expect_metric("verified_timestamp_seconds.* 0")
+
     # An error that is no damage leaves one inode out.
     later = site.nodes[2].brick / "later"
     with refused_opens(site.nodes[1].brick / "dir/refused"):
@@ -271,7 +277,8 @@ def new_files(build, work):
 
 if __name__ == "__main__":
     checks = {each.__name__: each
-              for each in (bad_sectors, full_btrfs, full_btrfs_replica, last_copies, new_files, verifications)}
+              for each in (bad_sectors, full_btrfs, full_btrfs_replica, last_copies, new_files,
+                           verifications)}
     with tempfile.TemporaryDirectory(prefix="voldfs-disks-", dir="/var/tmp") as folder:
         given = Build.at("new", Path(sys.argv[1])), Path(folder)
         sys.exit(sandbox.run(lambda: logs.shown_on_failure(given[1], lambda: checks[sys.argv[2]](*given))))

@@ -16,6 +16,7 @@ inline constexpr size_t kListedInodesMax = 4096;  // in any other request or ans
 inline constexpr int64_t kSweepEveryMs = int64_t{24} * 3'600'000;
 inline constexpr int64_t kDailyPauseFactor = 4;
 inline constexpr int64_t kVerifyEverySeconds = int64_t{30} * 24 * 3600;
+inline constexpr int64_t kDateAheadSecondsMax = int64_t{24} * 3600;  // a later date comes from a wrong clock
 inline constexpr int64_t kQuietSeconds = 3'600;  // since its last change, before a sweep reads a file for its digest
 
 }  // namespace voldfs::replica

@@ -6,8 +6,10 @@
 
 #include <algorithm>
 #include <array>
+#include <ctime>
 #include <vector>
 
+#include "brick/base/clock.h"
 #include "brick/base/encoding.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/verify/limits.h"
@@ -36,6 +38,9 @@ Result<void> note_verified(int folder, int64_t ended_at) {
   });
 }
 
+// Returns 0 for a date that was stored while a clock was ahead. It would put off all work until it has passed.
+int64_t unless_in_future(int64_t date) { return date - kDateAheadSecondsMax > std::time(nullptr) ? 0 : date; }
+
 }  // namespace
 
 void Passes::merge(const Passes& other) {
@@ -49,9 +54,9 @@ Result<void> SweepSchedule::create(int folder) {
       .and_then([&] { return store::write_small_file(folder, kVerifiedFile, "", 0600); });
 }
 
-SweepSchedule::SweepSchedule(int folder) : folder_(folder) {
+SweepSchedule::SweepSchedule(int folder) : folder_(folder), swept_ms_(boottime_ms()) {
   owed_.add(store::kRootKey, kEndOfKeys);
-  passes_.daily.began_at = passes_.daily.ended_at = opened_at_;
+  passes_.daily.began_at = passes_.daily.ended_at = std::time(nullptr);
   const auto stored = open_log_file(folder, kPassesFile, O_RDONLY).and_then([](const unique_fd& file) {
     return read_block(file.get(), kPassesBlock);
   });
@@ -80,7 +85,7 @@ void SweepSchedule::advance(Depth depth, const InodeKey& from, const InodeKey& l
   const MutexLock lock(mutex_);
   const bool has_owed = !owed_.empty();
   owed_.remove(from, limit);
-  if (owed_.empty() && (has_owed || limit == kEndOfKeys)) swept_at_ = std::time(nullptr);
+  if (owed_.empty() && (has_owed || limit == kEndOfKeys)) swept_ms_ = boottime_ms();
   if (depth != Depth::kMetadata) return;
   cursor_ = limit == kEndOfKeys ? store::kRootKey : limit;
   save();
@@ -112,13 +117,16 @@ bool SweepSchedule::is_daily_due() const {
   const Passes last = passes();
   const int64_t took = last.daily.ended_at - last.daily.began_at;
   const int64_t pause = std::clamp(kDailyPauseFactor * took, kSweepEveryMs / 1000, kVerifyEverySeconds);
-  const int64_t since = std::time(nullptr) - std::max(last.daily.ended_at, last.verification.ended_at);
-  return last.daily.is_running() || since >= pause || since < -pause;  // a clock was far ahead
+  const int64_t ended_at =
+      std::max(unless_in_future(last.daily.ended_at), unless_in_future(last.verification.ended_at));
+  return last.daily.is_running() || std::time(nullptr) - ended_at >= pause;
 }
+
+int64_t SweepSchedule::swept_at() const { return std::time(nullptr) - (boottime_ms() - swept_ms_.load()) / 1000; }
 
 int64_t SweepSchedule::verified_at() const {
   struct stat last {};
-  return ::fstatat(folder_, kVerifiedFile, &last, 0) == 0 ? last.st_mtime : 0;
+  return ::fstatat(folder_, kVerifiedFile, &last, 0) == 0 ? unless_in_future(last.st_mtime) : 0;
 }
 
 void SweepSchedule::save() {

@@ -3,7 +3,6 @@
 #include <atomic>
 #include <compare>
 #include <cstdint>
-#include <ctime>
 #include <utility>
 
 #include "brick/base/id.h"
@@ -81,17 +80,16 @@ class SweepSchedule {
   // It follows the last one after a day, or after four times as long as that has taken.
   bool is_daily_due() const;
 
-  // Seconds since 1970. When the last sweep ended, or else when the process began.
-  int64_t swept_at() const { return swept_at_.load(); }
-  // When the last verification ended. 0: not known.
+  // Seconds since 1970, by the present clock. When the last sweep ended, or else when the process began.
+  int64_t swept_at() const;
+  // When the last verification ended. 0: that is not known, or its date is in the future. One is then due.
   int64_t verified_at() const;
 
  private:
   void save() REQUIRES(mutex_);
 
   const int folder_;
-  const int64_t opened_at_ = std::time(nullptr);
-  std::atomic<int64_t> swept_at_ = opened_at_;
+  std::atomic<int64_t> swept_ms_;          // of boottime_ms(), which a step of the clock does not change
   mutable Mutex<LockLevel::kLeaf> mutex_;  // held across writes into the page cache
   RangeSet<InodeKey> owed_ GUARDED_BY(mutex_);
   InodeKey cursor_ GUARDED_BY(mutex_) = store::kRootKey;  // of the set's sweeps

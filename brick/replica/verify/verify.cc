@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <ctime>
 #include <map>
 
@@ -156,7 +157,8 @@ class TreeVerifier {
   }
 
   bool needs_digest(const InodeKey& key, const struct stat& status) const {
-    return scope_.has_all_copies && std::time(nullptr) - status.st_ctime >= scope_.quiet_seconds &&
+    // A ctime far in the future comes from a clock that was ahead, so that file is quiet too.
+    return scope_.has_all_copies && std::abs(std::time(nullptr) - status.st_ctime) >= scope_.quiet_seconds &&
            !tree_.digests().get(key).holds_at({status.st_ctim.tv_sec, status.st_ctim.tv_nsec});
   }
 

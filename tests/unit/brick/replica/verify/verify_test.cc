@@ -214,6 +214,19 @@ TEST_F(Verification, DailySweep_IsDueAfterADay_OrFourTimesItsLength) {
   EXPECT_TRUE(is_due(20, 81));
 }
 
+TEST_F(Verification, DateInTheFuture_CountsAsUnknown) {
+  constexpr int64_t kDay = int64_t{24} * 3'600;
+  const int64_t now = std::time(nullptr);
+  const auto ended = [](uint64_t number, int64_t at) { return Pass{.number = number, .began_at = at, .ended_at = at}; };
+  sweeps.merge({.daily = {}, .verification = ended(1, now + 60)});
+  EXPECT_EQ(sweeps.verified_at(), now + 60) << "the clocks of two servers may differ a little";
+  sweeps.merge({.daily = ended(1, now + 400 * kDay), .verification = ended(2, now + 400 * kDay)});
+  EXPECT_EQ(sweeps.verified_at(), 0);
+  EXPECT_TRUE(sweeps.is_daily_due());
+  sweeps.merge({.daily = ended(2, now), .verification = {}});
+  EXPECT_FALSE(sweeps.is_daily_due()) << "the verification's date must not cause one sweep after another";
+}
+
 TEST_F(Verification, ChangesUnderWay_AreNoDifference) {
   const std::jthread writer([&, seed = test::begin_with_seed()](const std::stop_token& stop) {
     for (RandomChanges random(disk(), source.root(), seed); !stop.stop_requested(); random.run(5)) {
