@@ -17,6 +17,7 @@
 #include "brick/base/disk/xattr_names.h"
 #include "brick/base/text/json_input.h"
 #include "mgmt/host/brick_link.h"
+#include "mgmt/host/examine_space.h"
 #include "mgmt/host/file_system_advice.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
@@ -215,19 +216,7 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
         "Mount the disk that belongs there.");
   struct statvfs space {};
   if (::statvfs(brick.path.c_str(), &space) == 0) {
-    const auto percent =
-        space.f_blocks ? 100.0 * static_cast<double>(space.f_bavail) / static_cast<double>(space.f_blocks) : 100.0;
-    if (percent < 5)
-      say("warning", "bricks",
-          name + ": only " + std::to_string(static_cast<int>(percent)) + " % of its file system is free.",
-          "New files go to other bricks when it is full; files on it cannot grow. Make room, or enlarge it.");
-    if (space.f_files && space.f_favail * 10 < space.f_files)
-      say("warning", "bricks", name + ": fewer than 10 % of its inodes are free.",
-          "Without inodes, new names that hash to it fail with ENOSPC, whatever other bricks have free. Remove files, "
-          "enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance." +
-              std::string(volume.map.options.contains(kSnapshotsOption)
-                              ? " Neither rm nor a rebalance frees what snapshots need, so delete the oldest first."
-                              : ""));
+    for (Json& each : examine_space(volume.map, brick, space)) findings_.push_back(std::move(each));
   }
   if (brick.is_witness) return true;
   std::vector<FileSystemAdvice> advice = advise_on_dataset(brick.path);

@@ -275,9 +275,21 @@ def new_files(build, work):
             expect(f"{name} in {node.brick}", (node.brick / name).read_bytes(), CONTENT)
 
 
+def min_free(build, work):
+    site = Site(build, work)
+    site.first.ctl("volume", "set", "vol", "cluster.min-free-disk", "50%")
+    site.cluster.await_agreement()
+    filler = site.disks[1] / "filler"
+    run("fallocate", "--length=120M", filler)
+    run("dd", "if=/dev/zero", f"of={site.mount.path}/file", "bs=1M", "count=60", "conv=fsync", statuses=(1,))
+    site.expect_said("status", f"error .*{site.nodes[1].brick_name} of volume vol: it is full.*min-free 1", (1,))
+    filler.unlink()
+    eventually(lambda: site.expect_said("status", "All is well", (0,)))
+
+
 if __name__ == "__main__":
     checks = {each.__name__: each
-              for each in (bad_sectors, full_btrfs, full_btrfs_replica, last_copies, new_files,
+              for each in (bad_sectors, full_btrfs, full_btrfs_replica, last_copies, min_free, new_files,
                            verifications)}
     with tempfile.TemporaryDirectory(prefix="voldfs-disks-", dir="/var/tmp") as folder:
         given = Build.at("new", Path(sys.argv[1])), Path(folder)

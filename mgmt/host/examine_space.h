@@ -1,0 +1,13 @@
+#pragma once
+
+#include <sys/statvfs.h>
+
+#include "mgmt/state/cluster_state.h"
+
+namespace voldfs::mgmt {
+
+// The doctor's findings about the free space and inodes of a brick's file system, as from examine_node(). A brick that
+// refuses new files or writes gets an error, and one that is close to that a warning. Pure.
+Json examine_space(const dht::VolumeMap& map, const BrickInstance& brick, const struct statvfs& disk);
+
+}  // namespace voldfs::mgmt
