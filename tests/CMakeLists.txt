@@ -207,7 +207,7 @@ if(TARGET voldfs_mgmt)
   include(site/tests.cmake)
   include(uses/tests.cmake)
   foreach(what bad_sectors full_btrfs full_btrfs_replica last_copies min_free new_files snapshot_in_brick
-               verifications)
+               unreadable_directory verifications)
     add_test(NAME disks.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/disks/check_disks.py ${CMAKE_BINARY_DIR} ${what})
     set_tests_properties(disks.${what} PROPERTIES LABELS mount.managed.fault TIMEOUT 600 COST 30)
   endforeach()

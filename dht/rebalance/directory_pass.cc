@@ -75,6 +75,7 @@ class DirectoryWalk {
     if (dirs.empty()) return {};
     const auto results =
         work_ == DirectoryWork::kFlip ? flip_directories(run_, dirs) : hand_over_directories(run_, dirs);
+    if (!results && is_unreadable(results.error())) return isolate_unreadable(dirs, results.error(), listed);
     // Another mover's holds are gone in a moment.
     if (!results && results.error().code != EBUSY) return fail(results.error());
     for (size_t i = 0; i < dirs.size(); ++i) {
@@ -85,6 +86,16 @@ class DirectoryWalk {
         ++pass_.left, waiting_.add({}, run_.explain(result.error()));
       else postpone(dirs[i]->id(), reason_of(result.error()));
     }
+    return run_.checkpoint();
+  }
+
+  // A brick could not read something that the batch needs. That must hold up only the directory that it concerns.
+  Result<void> isolate_unreadable(const std::vector<NodePtr>& dirs, const Error& error, std::vector<NodePtr>* listed) {
+    std::string reason = run_.explain(error);
+    // What was committed is completed first. If that fails too, no other directory could be changed either.
+    if (auto recovered = run_.coordinator.recover(); !recovered) return recovered;
+    if (listed != nullptr && dirs.size() > 1) listed->insert(listed->end(), dirs.begin(), dirs.end());
+    else postpone(dirs.front()->id(), std::move(reason));
     return run_.checkpoint();
   }
 

@@ -68,6 +68,14 @@ void FilePass::postpone(const MovingFile& file, std::string reason) {
   run_.note(waiting_, file.names.front().dir->id(), file.names.front().name, std::move(reason));
 }
 
+// The pass goes on with the other directories, but the task is not complete until this one has been read.
+Result<void> FilePass::postpone_if_unreadable(const Id& dir, const Error& error) {
+  if (!is_unreadable(error)) return fail(error);
+  look_again(dir);
+  run_.note(waiting_, dir, {}, "The brick cannot read it.");
+  return {};
+}
+
 Result<void> FilePass::visit(const Id& id) {
   wire::EntryBody copy{};
   const auto dir = own_directory(run_, id, copy);
@@ -83,7 +91,7 @@ Result<void> FilePass::visit(const Id& id) {
               page, [](const DirentView& entry) { return entry.header.type == wire::ObjectType::kDirectory; });
           return is_empty || is_last ? Result<void>() : fail(ENOTEMPTY);
         });
-    if (!read && read.error().code != ENOTEMPTY) return read;
+    if (!read && read.error().code != ENOTEMPTY) return postpone_if_unreadable(id, read.error());
     if (is_empty && !is_leaving) return {};
     // Subdirectories that are not adopted yet may hold files.
     const auto home = run_.ns.directories.home_record(*dir, run_.caller);
@@ -100,10 +108,7 @@ Result<void> FilePass::visit(const Id& id) {
                          : each_page(run_, run_.own, id, WithAttributes::kYes,
                                      [&](std::span<const DirentView> page, bool) { return visit_page(*dir, page); });
   if (read || read.error().code == ENOENT) return {};
-  if (!is_unreadable(read.error())) return read;
-  look_again(id);
-  run_.note(waiting_, id, {}, "The brick cannot read it.");
-  return {};
+  return postpone_if_unreadable(id, read.error());
 }
 
 Result<void> FilePass::visit_page(const NodePtr& dir, std::span<const DirentView> page) {
@@ -170,8 +175,8 @@ Result<void> FilePass::move_batch(SubvolumeId target, Batch batch) {
     if (error.code == ECANCELED) return fail(error);
     // What was committed is completed at once, because clients wait for it.
     if (auto recovered = run_.coordinator.recover(); !recovered) return recovered;
-    // A full brick may have room for the records of fewer files.
-    if (error.code == ENOSPC && batch.files.size() > 1) {
+    // A full brick may have room for the records of fewer files, and what cannot be read may concern only one.
+    if ((error.code == ENOSPC || is_unreadable(error)) && batch.files.size() > 1) {
       for (size_t i = 0; i < batch.files.size(); ++i)
         if (auto moved = move_batch(target, {{std::move(batch.files[i])}, {std::move(batch.fallbacks[i])}}); !moved)
           return moved;

@@ -51,6 +51,7 @@ class FilePass {
   Result<void> move_batch(SubvolumeId target, Batch batch);
   void note_failure(const MovingFile& file, const Error& error);
   void postpone(const MovingFile& file, std::string reason);
+  Result<void> postpone_if_unreadable(const Id& dir, const Error& error);
   void look_again(const Id& dir);
 
   TaskRun& run_;

@@ -287,10 +287,37 @@ def min_free(build, work):
     eventually(lambda: site.expect_said("status", "All is well", (0,)))
 
 
+def unreadable_directory(build, work):
+    """A removal moves the files of all other directories, and is not complete."""
+    site = Site(build, work, is_replicated=False)
+    leaving, disk = site.nodes[1], site.disks[1]
+    for number in range(12):
+        (site.mount.path / f"dir{number}").mkdir()
+        for name in site.cluster.name_on_each_brick(f"dir{number}", "file"):
+            (site.mount.path / f"dir{number}" / name).write_bytes(CONTENT)
+    site.mount.unmount()
+    site.first.ctl("volume", "stop", "vol", statuses=DONE)
+    eventually(lambda: run("umount", disk))
+    image = disk.with_suffix(".img")
+    run("debugfs", "-w", "-R", "zap_block -f /brick/dir5 -p 85 0", image)
+    run("mount", "-o", "loop,errors=continue", image, disk)
+    site.first.ctl("volume", "start", "vol", statuses=DONE)
+    site.cluster.await_bricks()
+    removal = f"volume remove-brick vol {leaving.brick_name}"
+    site.first.ctl(*removal.split(), "start")
+
+    def files_left():
+        return [name for number in range(12) if number != 5 for name in leaving.brick.glob(f"dir{number}/file*")]
+
+    eventually(lambda: expect("the readable files that have not moved", files_left(), []))
+    eventually(lambda: site.expect_said(f"{removal} commit", "not complete.*/dir5: The brick cannot read it", (1,)))
+    site.expect_said("doctor", "is held up")
+
+
 if __name__ == "__main__":
     checks = {each.__name__: each
               for each in (bad_sectors, full_btrfs, full_btrfs_replica, last_copies, min_free, new_files,
-                           verifications)}
+                           unreadable_directory, verifications)}
     with tempfile.TemporaryDirectory(prefix="voldfs-disks-", dir="/var/tmp") as folder:
         given = Build.at("new", Path(sys.argv[1])), Path(folder)
         sys.exit(sandbox.run(lambda: logs.shown_on_failure(given[1], lambda: checks[sys.argv[2]](*given))))
