@@ -158,10 +158,12 @@ void Examination::examine_task(const Volume& volume, const BrickInstance& brick,
   const std::string status = "voldctl volume rebalance " + volume.map.name + " status";
   const std::string commit =
       "voldctl volume remove-brick " + volume.map.name + " " + leaving_names(volume.map) + " commit";
+  // Snapshots that need the brick hold up an automatic commit. The command's refusal names them.
+  const bool goes_by_itself = volume.task_notes.auto_commit && !volume.map.options.contains(kSnapshotsOption);
   if (is_leaving(brick))
     say("warning", "bricks", name + ": it is leaving the volume, and takes no new files.",
-        volume.task_notes.auto_commit ? "It goes by itself when it is empty: " + status
-                                      : "When `" + status + "` says completed: " + commit);
+        goes_by_itself ? "It goes by itself when it is empty: " + status
+                       : "When `" + status + "` says completed: " + commit);
   if (!volume.map.started) return;
   const status::Brick live = ask_bricks({{volume.map.volume, volume.secret, brick}}, kMapTimeoutMs).of(brick.id);
   if (brick.is_replica && !live.replica->serves) return;  // only the primary has a mover

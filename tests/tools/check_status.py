@@ -3,6 +3,7 @@
 
 import os
 import re
+import shutil
 import signal
 import sys
 import tempfile
@@ -23,8 +24,8 @@ def expect_said(node, line, status, wanted="", unwanted="[Oo]lder"):
            (bool(re.search(wanted, said, re.DOTALL)), bool(re.search(unwanted, said))), (True, False))
 
 
-def await_said(*arguments):
-    eventually(lambda: expect_said(*arguments))
+def await_said(*arguments, **keywords):
+    eventually(lambda: expect_said(*arguments, **keywords))
 
 
 def slips_get_the_nearest_word(node):
@@ -49,6 +50,37 @@ def removal_waits_for_its_commit(node, work):
     await_said(node, "status", 1, f"is leaving.*voldctl {commit}")
     await_said(node, commit, 0)
     await_said(node, "status", 0, "plain +healthy +Distribute +1 of 1")
+
+
+def rebalance_leaves_files(cluster, work):
+    """Each remedy that status gives for a task must end its finding."""
+    node, bricks = cluster.first, [work / "linked1", work / "linked2"]
+    bricks[0].mkdir()
+    (work / "backup").mkdir()
+    for number in range(40):
+        (bricks[0] / str(number)).write_text("data")
+        os.link(bricks[0] / str(number), work / "backup" / str(number))
+    node.ctl("volume", "create", "linked", f"{node.address}:{bricks[0]}", "force")
+    node.ctl("volume", "start", "linked", statuses=DONE)
+    await_said(node, "status", 0, "linked +healthy", unwanted="Running")
+    expect_said(node, f"volume add-brick linked {node.address}:{bricks[1]} force", 0, unwanted="root file system")
+    rebalance = "volume rebalance linked"
+    await_said(node, f"{rebalance} start", 0)
+    skipped = rf"not all files have moved \([1-9]\d* skipped.*voldctl {rebalance} start force.*voldctl {rebalance} stop"
+    await_said(node, "status", 1, skipped)
+    expect_said(node, f"{rebalance} stop", 0)
+    await_said(node, "status", 0, "All is well")
+    expect_said(node, f"{rebalance} start force", 0)
+    await_said(node, "status", 1, skipped)
+    shutil.rmtree(work / "backup")
+    expect_said(node, f"{rebalance} start force", 0)
+    await_said(node, "status", 0, "All is well", unwanted="Running")
+
+    expect_said(node, f"volume remove-brick linked {node.address}:{bricks[1]} start", 0)
+    expect_said(node, f"volume remove-brick linked {node.address}:{bricks[1]} stop", 0)
+    await_said(node, "status", 1, f"remove-brick of volume linked was stopped.*voldctl {rebalance} fix-layout start")
+    expect_said(node, f"{rebalance} fix-layout start", 0)
+    await_said(node, "status", 0, "All is well", unwanted="Running")
 
 
 def servers_die(cluster, work):
@@ -99,6 +131,7 @@ def check(build, work):
     await_said(first, "doctor", 0, "Nothing is wrong")
     slips_get_the_nearest_word(first)
     removal_waits_for_its_commit(first, work)
+    rebalance_leaves_files(cluster, work)
     servers_die(cluster, work)
 
 
