@@ -1,9 +1,11 @@
 #include "mgmt/api/brick_planner.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <ctime>
+#include <filesystem>
 #include <future>
 
 #include "brick/base/config/volume_options.h"
@@ -86,10 +88,25 @@ void note_advice(Proposal& proposal, const NodeAnswers& answers) {
   }
 }
 
-std::vector<std::string> advise_on_new_bricks(const std::vector<std::string>& paths) {
+// A directory that is still to be made counts as the one above it.
+bool is_on_root_file_system(const std::string& path) {
+  struct stat own {};
+  struct stat root {};
+  if (::stat(path.c_str(), &own) != 0 && ::stat(std::filesystem::path(path).parent_path().c_str(), &own) != 0)
+    return false;
+  return ::stat("/", &root) == 0 && own.st_dev == root.st_dev;
+}
+
+// Only `force` lets a brick onto the root file system, but GlusterFS's replace-brick always has that word, and scripts
+// give it for other reasons. `is_root_intended`: the user is known to have meant it.
+std::vector<std::string> advise_on_new_bricks(const std::vector<std::string>& paths, bool is_root_intended) {
   const FileSystemAdvice acls = advice_on_acls();
   std::vector<std::string> advice;
   for (const std::string& path : paths) {
+    if (!is_root_intended && is_on_root_file_system(path))
+      advice.push_back("Brick " + path +
+                       " is on the root file system, which the volume's files can fill. If its disk was not mounted, "
+                       "mount that at another path, and move the brick there with voldctl volume replace-brick.");
     if (lacks_acls(path)) advice.push_back("Brick " + path + ": its file system " + acls.lack + ". " + acls.remedy);
   }
   return advice;
@@ -362,10 +379,11 @@ Json validate_here(const Node& node, const Json& request) {
   Json disks = Json::object();
   for (const std::string& path : paths) disks[path] = mount_point_of(path);
   const uint32_t epoch = newest_epoch_at(beside);
+  const bool is_root_intended = !are_added || std::ranges::any_of(beside, is_on_root_file_system);
   beside.insert(beside.end(), data_paths.begin(), data_paths.end());
   return {{"ok", true},
           {"run_dir", node.options().run_dir},
-          {"advice", advise_on_new_bricks(data_paths)},
+          {"advice", advise_on_new_bricks(data_paths, is_root_intended)},
           {"busy", busy_ports(node, ports)},
           {"disks", std::move(disks)},
           {"epoch", epoch},

@@ -83,6 +83,17 @@ def rebalance_leaves_files(cluster, work):
     await_said(node, "status", 0, "All is well", unwanted="Running")
 
 
+def bricks_on_the_root_file_system(node):
+    if os.stat("/var/tmp").st_dev != os.stat("/").st_dev:
+        print("The warning about the root file system is not checked: /var/tmp is on another one.")
+        return
+    with tempfile.TemporaryDirectory(prefix="voldfs-status-", dir="/var/tmp") as on_root:
+        expect_said(node, f"volume add-brick linked {node.address}:{on_root}/brick force", 0,
+                    f"Brick {on_root}/brick is on the root file system")
+        expect_said(node, "volume stop linked", 0)
+        expect_said(node, "volume delete linked", 0)
+
+
 def servers_die(cluster, work):
     first, second, third = cluster.nodes
     replication.make_primary(cluster, first)
@@ -132,6 +143,7 @@ def check(build, work):
     slips_get_the_nearest_word(first)
     removal_waits_for_its_commit(first, work)
     rebalance_leaves_files(cluster, work)
+    bricks_on_the_root_file_system(first)
     servers_die(cluster, work)
 
 
