@@ -8,8 +8,8 @@
 namespace voldfs::dht {
 
 // Does for one brick's quotas what takes a client of the volume (docs/design/quotas.md). It keeps the other bricks'
-// figures fresh, and mends missed renames: those that it is told of, and all at its start and after each new quota.
-// Made and stopped by one thread.
+// figures fresh, and mends missed renames: those that it is told of, and all at its start, after each new quota, and
+// after another brick's restart. Made and stopped by one thread.
 class QuotaAgent {
  public:
   static constexpr uint32_t kPatienceMs = 500;

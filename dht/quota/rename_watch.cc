@@ -1,5 +1,7 @@
 #include "dht/quota/rename_watch.h"
 
+#include <utility>
+
 #include "brick/wire/steps.h"
 
 namespace voldfs::dht {
@@ -34,7 +36,8 @@ bool RenameWatch::poll() {
   return is_whole;
 }
 
-// A brick that does not answer tells the same renames later.
+// A brick that does not answer tells the same renames later. One that has restarted, or has another primary, begins a
+// new stream and has forgotten those that it had not told. That may also have happened before its first answer.
 bool RenameWatch::hear(uint16_t ordinal) {
   wire::QuotaRenames& last = heard_[ordinal];
   const auto reply =
@@ -43,8 +46,8 @@ bool RenameWatch::hear(uint16_t ordinal) {
   const auto renames = told ? wire::parse_array<wire::QuotaRename>(reply->owned_data) : fail(told.error());
   if (!renames) return true;
   for (const wire::QuotaRename& rename : *renames) told_parents_[rename.directory] = rename.parent;
-  last = *told;
-  return told->has_gap == 0;
+  const bool is_same_stream = std::exchange(last, *told).stream == told->stream;
+  return is_same_stream && told->has_gap == 0;
 }
 
 Result<std::vector<Id>> RenameWatch::ask_for_strays(std::span<const wire::QuotaRename> renames) {

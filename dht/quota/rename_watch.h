@@ -14,8 +14,8 @@ class RenameWatch {
  public:
   explicit RenameWatch(UsageExchange& exchange) : exchange_(exchange) {}
 
-  // Asks the other bricks for their recent renames, and the own one about those. False: there were more than a brick
-  // remembers, so all directories are in doubt.
+  // Asks the other bricks for their recent renames, and the own one about those. False: a brick may have forgotten
+  // some, because it has restarted or had too many, so all directories are in doubt.
   bool poll();
   // What the last two polls have found. One poll may meet a rename that is under way.
   const std::vector<Id>& strays() const { return strays_; }

@@ -247,6 +247,29 @@ TEST_F(Quotas, RunningBrickThatMissesARenameIntoTheTree_IsToldOfIt) {
   }
 }
 
+TEST_F(Quotas, RunningBrickThatMissesARename_WhichItsHomeForgetsInARestart_StillFindsIt) {
+  limit(kPlenty);
+  server::Faults& faults = cluster.brick(3).faults();
+  for (const char* prefix : {"first", "second"}) {  // the agent's first pass may mend one
+    std::string name;
+    dht::NodePtr moved;
+    while (!moved || moved->record().backup == 3) {  // a backup copy would be told once more
+      name = cluster.name_at(2, mount->root, std::to_string(++names_) + "-");
+      moved = mount->directory(mount->root, name);
+    }
+    const dht::NodePtr below = mount->directory(moved, cluster.name_at(2, moved));
+    make_empty(below, cluster.name_at(3, below));
+    const uint64_t before = used_blocks().value();
+    cluster.brick(2).faults().dial(wire::Op::kQuota).error = EIO;
+    faults.dial(wire::Op::kDirUpdate).error = EIO;
+    ASSERT_EQ(code(volume().rename(mount->root, name, top_, cluster.name_at(2, top_, prefix), 0, kRoot)), 0);
+    end(2, &Cluster::stop);
+    faults.dial(wire::Op::kDirUpdate).error = 0;
+    revive(2);
+    expect_blocks(before + 3);
+  }
+}
+
 TEST_F(Quotas, DirectoryThatAFailedRemovalHasParked_FollowsItsParentIntoTheTree) {
   limit(kPlenty);
   for (const char* prefix : {"first", "second"}) {  // the agent's first pass may mend one
