@@ -42,14 +42,13 @@ RunningWork joined_with_its_job(RunningWork work, BrickJobs& jobs, double done =
 void add_work_of_set(const std::string& volume, const HealSet& set, BrickJobs& of_primary,
                      std::vector<RunningWork>& all) {
   for (const HealReplica& replica : set.replicas) {
-    const bool has_job = replica.state == CopyState::kHealing || replica.provisional;
+    // No heal runs for a provisional replica. It waits until the set can spare it, and then leaves for an ordinary one.
+    const bool has_job = replica.state == CopyState::kHealing;
     if (!has_job && replica.state != CopyState::kCatchingUp) continue;
     const status::Heal& heal = *replica.heal;
-    const RunningWork work{
-        volume, to_string(JobKind::kHeal), replica.brick,
-        fmt::format("{}{} items done, about {} left, {} sent",
-                    replica.provisional ? "comparing after a blackout, " : "", heal.items_done,
-                    replica.provisional ? heal.items_left : *replica.items_pending, bytes_text(heal.bytes_sent))};
+    const RunningWork work{volume, to_string(JobKind::kHeal), replica.brick,
+                           fmt::format("{} items done, about {} left, {} sent", heal.items_done, *replica.items_pending,
+                                       bytes_text(heal.bytes_sent))};
     const auto items = static_cast<double>(heal.items_done);
     const double done = items / std::max(items + static_cast<double>(heal.items_left), 1.0);
     all.push_back(has_job ? joined_with_its_job(work, of_primary, done) : work);

@@ -106,12 +106,18 @@ TEST(ClusterStatus, Jobs_AreListedOnce_WithTheirTimeLeft) {
 TEST(ClusterStatus, TwoHeals_EachGetsItsOwnJob) {
   ReportedSet set({"a", "b", "c"}, 2);
   set.peer(1).update({{"state", "healing"}, {"items_pending", 1}, {"heal", {{"items_done", 3}, {"items_left", 1}}}});
-  set.peer(2).update({{"provisional", true}, {"heal", {{"items_done", 1}, {"items_left", 3}}}});
+  set.peer(2).update({{"state", "healing"}, {"items_pending", 3}, {"heal", {{"items_done", 1}, {"items_left", 3}}}});
   set.brick(0)["jobs"] = Json::parse(R"([{"kind": "heal", "done": 0.25}, {"kind": "heal", "done": 0.75}])");
-  EXPECT_THAT(
-      set.screen(),
-      HasSubstr("Running:\n  vol: heal on b:/b: 3 items done, about 1 left, 0Bytes sent; 75%\n"
-                "  vol: heal on c:/b: comparing after a blackout, 1 items done, about 3 left, 0Bytes sent; 25%\n\n"));
+  EXPECT_THAT(set.screen(), HasSubstr("Running:\n  vol: heal on b:/b: 3 items done, about 1 left, 0Bytes sent; 75%\n"
+                                      "  vol: heal on c:/b: 1 items done, about 3 left, 0Bytes sent; 25%\n\n"));
+}
+
+TEST(ClusterStatus, ProvisionalReplicaThatWaitsForADeadServer_IsNoRunningHeal) {
+  ReportedSet set({"a", "b", "c"}, 2);
+  set.peer(1).update({{"provisional", true}, {"heal", {{"items_done", 9}}}});
+  set.kill(2);
+  EXPECT_THAT(set.screen(), testing::Not(HasSubstr("Running:")));
+  EXPECT_THAT(set.screen(), HasSubstr("Volume vol is degraded. No answer from c:/b."));
 }
 
 TEST(HealReport, ProvisionalReplica_IsInSync_AndExplained) {
