@@ -275,6 +275,20 @@ def new_files(build, work):
             expect(f"{name} in {node.brick}", (node.brick / name).read_bytes(), CONTENT)
 
 
+def snapshot_in_brick(build, work):
+    """A read-only btrfs snapshot can be neither moved nor emptied, so the administrator must learn its path."""
+    site = Site(build, work, "btrfs")
+    replication.make_primary(site.cluster, site.first)
+    (site.mount.path / "dir").mkdir()
+    site.await_swept()
+    snapshot = site.nodes[1].brick / "dir/hourly"
+    run("btrfs", "subvolume", "snapshot", "-r", site.disks[1], snapshot)
+    site.first.ctl("volume", "heal", "vol", "verify")
+    eventually(lambda: site.expect_said("doctor", "Cannot write /dir/hourly: Read-only file system"))
+    run("btrfs", "subvolume", "delete", snapshot)
+    replication.await_health(site.cluster)
+
+
 def min_free(build, work):
     site = Site(build, work)
     site.first.ctl("volume", "set", "vol", "cluster.min-free-disk", "50%")
@@ -317,7 +331,7 @@ def unreadable_directory(build, work):
 if __name__ == "__main__":
     checks = {each.__name__: each
               for each in (bad_sectors, full_btrfs, full_btrfs_replica, last_copies, min_free, new_files,
-                           unreadable_directory, verifications)}
+                           snapshot_in_brick, unreadable_directory, verifications)}
     with tempfile.TemporaryDirectory(prefix="voldfs-disks-", dir="/var/tmp") as folder:
         given = Build.at("new", Path(sys.argv[1])), Path(folder)
         sys.exit(sandbox.run(lambda: logs.shown_on_failure(given[1], lambda: checks[sys.argv[2]](*given))))

@@ -23,6 +23,7 @@ DirectoryPatcher::DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& 
       seed_(IdHash{}(Id::random())) {}
 
 Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchStep& step) {
+  failed_name_ = step.name;
   if (step.kind == PatchStep::Kind::kListingBegin) {
     listed_dir_ = key;
     listed_.clear();
@@ -106,7 +107,10 @@ Result<void> DirectoryPatcher::remove_unlisted(const InodeKey& key, int dir, Lis
   std::ranges::sort(listed_);
   if (const auto listable = check_listing(dir); !listable) return leave_to_fsck(listable.error(), key, "", {});
   return each_tree_name(dir, key, part, [&](const char* name) {
-    return std::ranges::binary_search(listed_, fingerprint(name)) ? Result<void>() : set_entry(key, dir, name, {});
+    if (std::ranges::binary_search(listed_, fingerprint(name))) return Result<void>();
+    auto removed = set_entry(key, dir, name, {});
+    if (!removed) failed_name_ = name;
+    return removed;
   });
 }
 

@@ -15,6 +15,8 @@ class DirectoryPatcher {
   DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, Staging& staging);
 
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
+  // The entry at which the last apply() has failed. Empty: the directory itself.
+  const std::string& failed_name() const { return failed_name_; }
   // As open_linked(), but a heal never touches what somebody has moved out of the tree. Such an inode loses its key,
   // and the result is ESTALE, so that a new one is made. With `is_suspect`, any doubt counts as moved out.
   Result<LinkedInode> open_in_tree(const InodeKey& key, bool is_suspect = false);
@@ -49,6 +51,7 @@ class DirectoryPatcher {
   std::set<InodeKey> remade_;     // at most kReportEntriesMax; the sweep finds the other names of the rest
   InodeKey listed_dir_;           // a listing may span batches
   std::vector<uint64_t> listed_;  // the fingerprints of its names so far
+  std::string failed_name_;
 };
 
 }  // namespace voldfs::replica

@@ -29,6 +29,7 @@ void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, con
     });
   };
   size_t count = 0;
+  std::string failed_name;
   unique_fd rest;  // one entry for all but the first few, so that they do not fill the quarantine
   const auto make_rest = [&](int folder, const char* id) {
     rest.reset(::mkdirat(folder, id, 0700) == 0 ? ::openat(folder, id, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
@@ -45,9 +46,13 @@ void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, con
                 : rest   ? Result<void>()
                          : quarantine.keep_foreign(path_of(tree, key), make_rest);
     if (done && !is_alone) done = move(rest.get(), name);
-    return done == fail(ENOENT) ? Result<void>() : done;  // Its owner, or another thread, has been faster.
+    if (done || done == fail(ENOENT)) return {};  // ENOENT: its owner, or another thread, has been faster.
+    failed_name = name;
+    return done;
   });
-  if (!moved) spdlog::warn("foreign_entries_stay path={:?} error={}", path_of(tree, key), moved.error().code);
+  if (!moved)
+    spdlog::warn("foreign_entries_stay path={:?} error={}", path_below(path_of(tree, key), failed_name),
+                 moved.error().code);
 }
 
 }  // namespace voldfs::replica

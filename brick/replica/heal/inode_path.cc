@@ -4,6 +4,8 @@
 #include <sys/stat.h>
 
 #include <map>
+#include <set>
+#include <utility>
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/text/user_text.h"
@@ -12,22 +14,29 @@
 namespace voldfs::replica {
 namespace {
 
-// 0: there is none.
-ino_t inode_number_at(int dir, const std::string& path) {
+// A btrfs snapshot inside the brick repeats the brick's inode numbers, but has a device number of its own.
+using InodeAddress = std::pair<dev_t, ino_t>;
+
+// Zeros: there is none.
+InodeAddress inode_address_at(int dir, const std::string& path) {
   struct stat status {};
-  return ::fstatat(dir, path.c_str(), &status, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) == 0 ? status.st_ino : 0;
+  if (::fstatat(dir, path.c_str(), &status, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) return {};
+  return {status.st_dev, status.st_ino};
 }
+
+ino_t inode_number_at(int dir, const std::string& path) { return inode_address_at(dir, path).second; }
 
 }  // namespace
 
 std::string known_path_of(const Tree& tree, int fd) {
   const std::string path = tree.cached_path(fd).value_or("/");
-  return inode_number_at(tree.root(), "." + path) == inode_number_at(fd, "") ? escape_invalid_utf8(path) : "";
+  return inode_address_at(tree.root(), "." + path) == inode_address_at(fd, "") ? escape_invalid_utf8(path) : "";
 }
 
 std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> keys) {
   std::vector<std::string> paths(keys.size());
-  std::multimap<ino_t, std::string*> wanted;
+  std::multimap<InodeAddress, std::string*> wanted;
+  std::set<ino_t> wanted_numbers;
   for (size_t i = 0; i < keys.size(); ++i) {
     const auto fd = tree.open_inode(keys[i], O_PATH);
     if (!fd) {
@@ -36,14 +45,18 @@ std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> ke
     }
     paths[i] = known_path_of(tree, fd->get());
     if (!paths[i].empty()) continue;
-    const ino_t number = inode_number_at(fd->get(), "");
-    paths[i] = "inode " + std::to_string(number);
-    wanted.emplace(number, &paths[i]);
+    const InodeAddress address = inode_address_at(fd->get(), "");
+    paths[i] = "inode " + std::to_string(address.second);
+    wanted.emplace(address, &paths[i]);
+    wanted_numbers.insert(address.second);
   }
   uint64_t budget = kPathSearchEntriesMax;
   // A directory that cannot be read only leaves inodes without a path.
   walk_tree(tree.root(), ".", [&](const WalkedEntry& entry) {
-    while (const auto found = wanted.extract(entry.inode)) *found.mapped() = entry.path;
+    if (wanted_numbers.contains(entry.inode)) {
+      const InodeAddress address = inode_address_at(entry.dir, entry.name);
+      while (const auto found = wanted.extract(address)) *found.mapped() = entry.path;
+    }
     return wanted.empty() || --budget == 0 ? Walk::kStop : Walk::kGoOn;
   });
   for (std::string& path : paths) path = escape_invalid_utf8(path);

@@ -185,7 +185,7 @@ Result<void> PatchApplier::patch_directory(const Patch& patch, int dir) {
     auto done = change_or_postpone({Item::Kind::kEntry, patch.key, step.name},
                                    [&] { return directories_.apply(patch.key, dir, step); });
     if (!done) {
-      failed_.name = step.name;
+      failed_.name = directories_.failed_name();
       return done;
     }
   }
