@@ -85,6 +85,8 @@ void Volume::listen(CacheListener& cache) { parts_->coherence.listen(cache); }
 void Volume::connect_eagerly() { parts_->topology.connect_eagerly(); }
 void Volume::side_effect(const NodePtr& node) { parts_->coherence.side_effect(node); }
 
+const client::ClientOptions& Volume::client_options() const { return parts_->topology.client_options(); }
+
 std::vector<BrickUse> Volume::brick_use() const {
   std::vector<BrickUse> all;
   for (const SubvolumeId ordinal : parts_->topology.all_ordinals())

@@ -41,6 +41,7 @@ class Volume {
   NodePtr root();
   NodeTable& nodes();
   std::shared_ptr<const VolumeMap> map() const;
+  const client::ClientOptions& client_options() const;
   Grants& grants();
   std::vector<BrickUse> brick_use() const;
   // Adds a cache of the volume's answers, which from now on hears every change. It must outlive the volume.

@@ -3,6 +3,7 @@
 #include "brick/replica/net/peer_paths.h"
 #include "brick/replica/net/primary_searches.h"
 #include "brick/replica/role/role_switch.h"
+#include "brick/server/state/mount_reports.h"
 
 namespace voldfs::replica {
 
@@ -14,6 +15,7 @@ struct ReplicaParts {
   LocalCopy* copy;    // null at a witness
   RoleSwitch* roles;  // likewise
   const PrimarySearches& searches;
+  const server::MountReports& mount_reports;
   const PeerPaths* paths;  // null at a witness
   DiskMeter& disk_meter;
 

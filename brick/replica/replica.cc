@@ -54,7 +54,7 @@ class Replica::Impl {
 
   uint16_t port() const { return gateway_->port(); }
   ReplicaParts parts() {
-    return {*directory_, access_, *voter_, copy_.get(), roles_.get(), searches_, paths_.get(), disk_meter_};
+    return {*directory_, access_, *voter_, copy_.get(), roles_.get(), searches_, reports_, paths_.get(), disk_meter_};
   }
 
  private:
@@ -79,6 +79,7 @@ class Replica::Impl {
   HandOverBudget hand_overs_;
   std::atomic<int64_t> unavailable_until_ms_{0};
   PrimarySearches searches_;
+  server::MountReports reports_;
   MountReach reach_{searches_, patience_};
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and paths_, context_ and roles_
@@ -194,6 +195,7 @@ Explained<void> Replica::Impl::listen() {
       .link = [this](LinkKind kind, Link& link) { serve_link(kind, link); },
       .map_changed = [this] { follow_map(); },
       .searches = &searches_,
+      .mount_reports = &reports_,
   };
   if (roles_) handlers.read = std::bind_front(&Secondary::read, &roles_->secondary());
   auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers), patience_.stall_ms());

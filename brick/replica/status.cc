@@ -199,6 +199,7 @@ std::string status_document(const ReplicaParts& parts) {
     primary->with_server([&](server::BrickServer& server) { brick = status::Brick::from_wire(server.status()); });
   const bool has_server = brick.pid.has_value();
   if (!has_server) brick = server::directory_status(parts.directory, parts.access);
+  brick.troubled_mounts = parts.mount_reports.current(boottime_ms());
   brick.replica = describe_replica(parts, has_server ? primary.get() : nullptr);
   if (brick.replica->erased) brick.disk = OpenEnum(DiskHealth::kFailed);
   return brick.to_wire();

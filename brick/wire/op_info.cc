@@ -44,6 +44,8 @@ constexpr OpInfo describe(Op op) {
     case Op::kViewGet: return of_connection(op, "view_get");
     case Op::kReplicaCommand: return of_connection(op, "replica_command");
     case Op::kEcho: return changes_nothing(op, "echo", 0, kHasData, Repeat::kAgain, Reach::kNone, Tells::kNone);
+    case Op::kMountReport:
+      return changes_nothing(op, "mount_report", 0, kHasData, Repeat::kAgain, Reach::kNone, Tells::kNone);
     case Op::kLookup: return {op, "lookup", sizeof(NameBody), kHasName, Repeat::kOrAbandon, ReadOnly::kAllowed,
         Space::kRarely, Reach::kDirectory, Writes::kNone, Changes::kNone, Renames::kNone, Tells::kEntry};
     case Op::kCreate: return {op, "create", sizeof(CreateBody), kHasName, Repeat::kCreation, ReadOnly::kRefused,

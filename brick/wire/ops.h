@@ -23,6 +23,7 @@ enum class Op : uint16_t {
   kViewGet = 10,         // none -> ViewBody
   kReplicaCommand = 11,  // data: JSON -> data: JSON
   kEcho = 12,            // data -> the same data; any brick answers it, without a session (echo.h)
+  kMountReport = 13,     // data: JSON -> none; likewise (mount_report.h)
   // Names. DirRef is the parent.
   kLookup = 16,   // NameBody; name -> EntryBody
   kCreate = 17,   // CreateBody; name -> EntryBody with attr, open number

@@ -35,6 +35,7 @@
 #include "fuse/daemon/mount_point.h"
 #include "fuse/daemon/session.h"
 #include "fuse/daemon/shutdown.h"
+#include "fuse/daemon/trouble_reporter.h"
 #include "fuse/daemon/under_systemd.h"
 #include "fuse/options/mount_options.h"
 #include "fuse/options/mount_paths.h"
@@ -288,10 +289,12 @@ Explained<void> serve(Job& job, const std::function<void(const std::string&)>& r
   }
   spdlog::info("mount_begun source={} directory={} bricks={}", job.source_text, point->directory(),
                mount.volume->map()->bricks.size());
+  const TroubleReporter troubles(mount, point->directory());
   const auto metrics = MetricsServer::start(
       "voldfs/mount/" + std::to_string(::getpid()),
-      [&mount, labels = label("volume", mount.volume->map()->name) + "," + label("directory", point->directory())] {
-        return mount.metrics.prometheus(labels, mount.volume->brick_use(), mount.backings.get());
+      [&, labels = label("volume", mount.volume->map()->name) + "," + label("directory", point->directory())] {
+        return mount.metrics.prometheus(labels, mount.volume->brick_use(), mount.backings.get()) +
+               troubles.prometheus(labels);
       });
   if (!metrics) spdlog::warn("metrics_not_served error=\"{}\"", std::strerror(metrics.error().code));
   const std::string faster = advice(mount);

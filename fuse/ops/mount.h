@@ -14,6 +14,7 @@
 #include "fuse/coherence/validity.h"
 #include "fuse/open/backing_files.h"
 #include "fuse/coherence/forgotten_nodes.h"
+#include "fuse/ops/failed_calls.h"
 #include "fuse/ops/ino32.h"
 #include "fuse/options/mount_behaviour.h"
 #include "fuse/transport/interrupts.h"
@@ -34,10 +35,11 @@ namespace voldfs::fuse {
 
 // A mounted volume, as every operation finds it. Set up before the first request, constant from then on; any thread.
 struct Mount {
-  // These three outlive the volume, whose threads answer a waiting lock request even after the workers have ended.
+  // These four outlive the volume, whose threads answer a waiting lock request even after the workers have ended.
   std::unique_ptr<fuse_session, decltype(&fuse_session_destroy)> session{nullptr, fuse_session_destroy};
   Interrupts interrupts;
   std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
+  FailedCalls failed_calls;
 
   std::unique_ptr<Notifier> notifier;
   std::unique_ptr<KernelCoherence> coherence;  // before the volume, whose threads call it to the end

@@ -27,6 +27,10 @@ constexpr const char* kNames[] = {
 
 }  // namespace
 
+const char* request_name(uint32_t operation) {
+  return operation < std::size(kNames) && kNames[operation] ? kNames[operation] : "unknown";
+}
+
 std::string status_document(const Mount& mount) {
   nlohmann::json out;
   out["options"] = mount.options;

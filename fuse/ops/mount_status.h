@@ -22,6 +22,9 @@ class RequestCounts {
   std::array<std::atomic<uint64_t>, kOperations> counts_{};
 };
 
+// Returns the name of a request by its enum fuse_opcode, such as "read".
+const char* request_name(uint32_t operation);
+
 // The attribute of the mount's root directory by which an administrator reads status_document().
 inline constexpr char kStatusXattr[] = "trusted.voldfs.status";
 

@@ -67,11 +67,14 @@ struct Parked {
   uint32_t thread;  // that waits for it
   std::shared_ptr<Handle> handle;
   std::shared_ptr<Channel> channel;
+  uint32_t opcode = Request::raw->opcode;
 
   void reply(int error) const {
     mount.interrupts.end(unique);
     ReplyChannel reply_through(channel);
-    fuse_reply_err(handle->release(), error ? to_errno(Error(error)) : 0);
+    const int code = error ? to_errno(Error(error)) : 0;
+    mount.failed_calls.note(opcode, code, boottime_ms());
+    fuse_reply_err(handle->release(), code);
   }
 };
 

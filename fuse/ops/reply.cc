@@ -5,6 +5,7 @@
 
 #include <cstring>
 
+#include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
 #include "fuse/ops/request.h"
 #include "fuse/protocol/rate_limit.h"
@@ -43,6 +44,7 @@ Result<void> Request::reply_ok() { return sent(fuse_reply_err(finish(), 0)); }
 
 Result<void> Request::reply_error(Error error) {
   const int code = to_errno(error);
+  mount_.failed_calls.note(raw->opcode, code, boottime_ms());
   const bool is_outcome_unknown = code == EIO || code == EINTR || code == ENOTCONN || code == EHOSTDOWN;
   if (is_outcome_unknown) await_changed_names();
   if (code == ESTALE) mount_.second_looks.note(*mount_.volume, mount_.later, caller().pid);

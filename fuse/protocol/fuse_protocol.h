@@ -32,10 +32,12 @@ inline constexpr uint32_t kOpForget = 2;
 inline constexpr uint32_t kOpOpen = 14;
 inline constexpr uint32_t kOpRead = 15;
 inline constexpr uint32_t kOpWrite = 16;
+inline constexpr uint32_t kOpSetxattr = 21;
 inline constexpr uint32_t kOpFlush = 25;
 inline constexpr uint32_t kOpInterrupt = 36;
 inline constexpr uint32_t kOpNotifyReply = 41;
 inline constexpr uint32_t kOpBatchForget = 42;
+inline constexpr uint32_t kOpFallocate = 43;
 inline constexpr uint32_t kOpReaddirplus = 44;
 inline constexpr uint32_t kOpStatx = 52;
 

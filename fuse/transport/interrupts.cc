@@ -47,6 +47,16 @@ uint64_t Interrupts::interrupt(uint64_t unique) {
   return request->ticket;
 }
 
+std::vector<uint64_t> Interrupts::unanswered() {
+  std::vector<uint64_t> uniques;
+  for (Shard& shard : shards_) {
+    std::lock_guard lock(shard.mutex);
+    for (const Request& request : shard.requests)
+      if (request.flag) uniques.push_back(request.unique);
+  }
+  return uniques;
+}
+
 void Interrupts::look_later(std::chrono::milliseconds after) {
   if (looking_.exchange(true)) return later_.see_to_thread();
   later_.run(after, [this] { look(); });

@@ -29,6 +29,8 @@ class Interrupts {
   void end(uint64_t unique);
   // Call when an INTERRUPT of the request has come. Returns the ticket of a parked one; otherwise 0.
   uint64_t interrupt(uint64_t unique);
+  // Returns the requests between begin() and end() that are not parked.
+  std::vector<uint64_t> unanswered();
 
   // Has `look` called for all parked requests, again and again, until stop(). For the kernel tells of a request's first
   // signal alone, not of a SIGKILL that follows one which the process handles. And it does not tell of the first one if

@@ -1,12 +1,15 @@
 #include "mgmt/api/cluster_metrics.h"
 
+#include <algorithm>
 #include <ctime>
+#include <map>
 #include <utility>
 #include <vector>
 
 #include "brick/base/status/operation_metrics.h"
 #include "dht/map/replica_shape.h"
 #include "mgmt/host/delays.h"
+#include "mgmt/host/mount_troubles.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/snapshot_health.h"
 #include "mgmt/host/task_status.h"
@@ -93,6 +96,26 @@ void add_snapshot_gauges(const dht::VolumeMap& map, const status::Bricks& bricks
   gauges.add("snapshot_schedule_missed", "Whether a scheduled snapshot is overdue.", health->missed, labels);
 }
 
+// Only a mount in trouble has series of its own. Mounts with the same labels share them.
+void add_mount_gauges(const dht::VolumeMap& map, const status::Bricks& bricks, Exposition& gauges) {
+  const std::vector<status::MountReport> mounts = troubled_mounts(map, bricks);
+  const std::string volume = label("volume", map.name);
+  gauges.add("troubled_mounts", "Mounts that report calls which hang or fail.", mounts.size(), volume);
+  std::map<std::string, status::MountReport> by_labels;
+  for (const status::MountReport& mount : mounts) {
+    status::MountReport& sum =
+        by_labels[volume + "," + label("host", mount.host) + "," + label("directory", mount.directory)];
+    sum.stuck_ms = std::max(sum.stuck_ms, mount.stuck_ms);
+    sum.failures += mount.failures;
+  }
+  for (const auto& [labels, mount] : by_labels) {
+    gauges.add("mount_stuck_seconds", "For how long a call has hung on a troubled mount; 0 if none hangs.",
+               mount.stuck_ms / 1000, labels);
+    gauges.add("mount_failures", "Recent calls that have failed on a troubled mount, through no fault of the caller.",
+               mount.failures, labels);
+  }
+}
+
 }  // namespace
 
 std::string cluster_metrics(const ClusterState& state, const status::Cluster& status) {
@@ -110,6 +133,7 @@ std::string cluster_metrics(const ClusterState& state, const status::Cluster& st
     }
     add_task_gauges(*volume, bricks, gauges);
     add_snapshot_gauges(volume->map, bricks, gauges);
+    add_mount_gauges(volume->map, bricks, gauges);
   }
   return gauges.take();
 }

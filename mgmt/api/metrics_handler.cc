@@ -6,6 +6,7 @@
 #include "mgmt/api/cluster_metrics.h"
 #include "mgmt/api/quota_metrics.h"
 #include "mgmt/api/replies.h"
+#include "mgmt/host/local_mounts.h"
 #include "mgmt/host/metrics.h"
 
 namespace voldfs::mgmt {
@@ -30,7 +31,11 @@ status::Bricks bricks_held_by(const ClusterState& state, const Id& node, const s
 HttpReply MetricsHandler::get_metrics(const ApiRequest& request) const {
   const std::string scope = request.query("scope").value_or("cluster");
   if (scope != "cluster" && scope != "node") return error_reply(400, "The parameter \"scope\" is cluster or node.");
-  auto of_processes = std::async(std::launch::async, local_metrics, kMetricsTimeoutMs);
+  auto of_processes = std::async(std::launch::async, [] {
+    std::vector<std::string> texts = local_metrics(kMetricsTimeoutMs);
+    texts.push_back(broken_mount_metrics(texts));
+    return texts;
+  });
   const auto state = node_.state();
   std::string text;
   if (scope == "node") {

@@ -12,6 +12,7 @@
 #include "mgmt/host/examine_damage.h"
 #include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/examine_sets.h"
+#include "mgmt/host/mount_troubles.h"
 #include "mgmt/host/older_programs.h"
 #include "mgmt/host/snapshot_health.h"
 #include "mgmt/state/options.h"
@@ -116,6 +117,7 @@ AccessReport examine_volumes(const ClusterState& state) {
   for (const auto& [name, survey] : surveys.get())
     for (Json& each : examine_quotas(state.volume(name)->map, survey, bricks))
       report.findings.push_back(std::move(each));
+  for (Json& each : examine_mount_reports(state, bricks)) report.findings.push_back(std::move(each));
   return report;
 }
 

@@ -21,6 +21,7 @@
 #include "mgmt/host/file_system_advice.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
+#include "mgmt/host/local_mounts.h"
 #include "mgmt/host/replica_directory.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/supervisor.h"
@@ -49,6 +50,7 @@ class Examination {
     for (const auto& [name, volume] : state_.volumes) {
       for (const BrickInstance& brick : volume->instances_on(options_.node)) examine_brick(volume, brick);
     }
+    for (Json& each : examine_local_mounts()) findings_.push_back(std::move(each));
     return std::move(findings_);
   }
 

@@ -20,7 +20,7 @@ struct ExamineOptions {
 Json examine_node(const ClusterState& state, const ExamineOptions& options);
 
 inline constexpr const char* kAreas[] = {"state", "peers",      "clocks", "versions", "bricks",
-                                         "ports", "attributes", "maps",   "locks"};
+                                         "ports", "attributes", "maps",   "locks",    "mounts"};
 
 Json finding(const char* severity, const char* area, std::string what, std::string mend);
 

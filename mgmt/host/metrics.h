@@ -10,7 +10,7 @@ namespace voldfs::mgmt {
 std::vector<std::string> local_metrics(int timeout_ms);
 
 // Expositions of several processes as one: every family once, with the samples of all. Lines that belong to no family
-// are left out. This is the only reader of the format: bricks and mounts of earlier releases have nothing else to give.
+// are left out. Bricks and mounts of earlier releases have nothing but this format to give.
 //
 // Prometheus rejects a whole scrape for one byte that is not UTF-8, so those are escaped as label() escapes them. It
 // also drops a series that appears twice, as when one volume is mounted twice on one directory. So a process that

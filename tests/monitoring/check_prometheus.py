@@ -169,6 +169,18 @@ def killed_client_fires(cluster, prometheus):
     await_value("new mounts", lambda: len(mounts() - before), 1)
     os.kill(int((mounts() - before).pop()), signal.SIGKILL)
     prometheus.await_alert("VoldfsClientExpired", volume="vol")
+    prometheus.await_alert("VoldfsMountBroken", directory=str(cluster.work / "new-local"), state="dead")
+
+
+def stuck_and_failing_calls_fire(cluster, prometheus):
+    """The mount loses one brick, which all servers still reach."""
+    labels = {"volume": "vol", "directory": str(cluster.mount.path)}
+    name = cluster.name_on_each_brick("", "stuck")[-1]
+    with cluster.client_cut_from(cluster.last), subprocess.Popen(["touch", cluster.mount.path / name]):
+        prometheus.await_alert("VoldfsMountStuck", **labels)
+        cluster.change("volume", "set", "vol", "client.on-brick-down", "error")
+        prometheus.await_alert("VoldfsMountFailing", **labels)
+    cluster.change("volume", "reset", "vol", "client.on-brick-down")
 
 
 def cut_off_node_is_noticed(cluster, prometheus):
@@ -209,6 +221,7 @@ main(Prometheus,
      dead_webhook_fires,
      every_query_of_grafana_has_data,
      snapshots_on_a_full_or_damaged_disk_are_noticed,
+     stuck_and_failing_calls_fire,
      uncommitted_removal_is_noticed,
      full_and_failed_disk_is_noticed,
      killed_client_fires,

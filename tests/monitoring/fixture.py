@@ -23,6 +23,7 @@ MARKUP = '<img src=x onerror="document.title=1">&amp;\\'
 PASSWORD = "hunter2"
 DEAD_WEBHOOK = f"http://user:{PASSWORD}@127.0.0.1:1/hook"
 LOOK_PAUSE_S = 0.2
+MOUNT_GROUP = 4242  # It tells the mount's packets from those of the servers.
 
 
 def fetch(url, method="GET"):
@@ -57,7 +58,9 @@ class Monitored(Cluster):
         self.last.brick = work / MARKUP
         self.join()
         self.create_volume({"brick.min-free": "1"})
+        os.setgid(MOUNT_GROUP)
         self.mount = Mount(work, self, build, "tcp")
+        os.setgid(0)
         self.traffic_file = self.name_on_each_brick("", "traffic")[0]
 
     def change(self, *words):
@@ -85,6 +88,17 @@ class Monitored(Cluster):
         for node in self.nodes:
             node.daemon.kill()
             node.daemon.wait()
+
+    @contextlib.contextmanager
+    def client_cut_from(self, *nodes):
+        """Mounts lose these nodes' bricks. The bricks' ports stay open to every voldmgmt, and to other bricks."""
+        addresses = ", ".join(node.address for node in nodes)
+        run("nft", "add table ip cut; add chain ip cut out { type filter hook output priority 0; };"
+            f"add rule ip cut out ip daddr {{ {addresses} }} meta skgid {MOUNT_GROUP} drop")
+        try:
+            yield
+        finally:
+            run("nft", "delete table ip cut")
 
     @contextlib.contextmanager
     def traffic(self):

@@ -245,6 +245,28 @@ groups:
 
   - name: voldfs-clients
     rules:
+      - alert: VoldfsMountStuck
+        expr: max by (job, volume, host, directory) (voldfs_cluster_mount_stuck_seconds) >= 30
+        labels: {severity: critical}
+        annotations:
+          summary: A call has hung for {{ $value }} s on the mount at {{ $labels.directory }} on {{ $labels.host }}.
+          description: Run voldctl status. If it shows no cause, read the mount's log and check that host's network.
+
+      - alert: VoldfsMountFailing
+        expr: max by (job, volume, host, directory) (max_over_time(voldfs_cluster_mount_failures[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Calls have failed on the mount at {{ $labels.directory }} on {{ $labels.host }}.
+          description: Its users got errors such as EIO or ENOSPC. Run voldctl status, and read the mount's log.
+
+      - alert: VoldfsMountBroken
+        expr: voldfs_mgmt_mount_broken == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The mount at {{ $labels.directory }} on {{ $labels.instance }} is broken ({{ $labels.state }}).
+          description: Its users hang or get errors. voldctl status says what to do.
+
       - alert: VoldfsMountDisconnected
         expr: |
           (voldfs_mount_brick_up == 0) * on (job, volume, ordinal) group_left (host, path)

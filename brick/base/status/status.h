@@ -28,6 +28,15 @@ struct Client {
                 version, loses_frames);
 };
 
+// What a mount says of itself while its users suffer.
+struct MountReport {
+  std::string client{}, host{}, address{}, directory{};  // The address is empty if the report came over a unix socket.
+  int64_t stuck_ms = 0;              // the age of its oldest unanswered request, or 0 if that is not unusual
+  uint64_t failures = 0;             // its recent errors for which the callers are not to blame
+  std::string operation{}, error{};  // of the latest failure
+  VOLDFS_FIELDS(client, host, address, directory, stuck_ms, failures, operation, error);
+};
+
 struct FileSystem {
   std::string type, device, options;
   uint64_t block_size = 0;
@@ -219,6 +228,7 @@ struct Brick {
   Optional<FileSystem> file_system{};
   Optional<std::vector<std::string>> unreadable{};
   Optional<std::vector<Client>> clients{};
+  Optional<std::vector<MountReport>> troubled_mounts{};  // those that have reported to this brick
   Optional<Replica> replica{};
   Optional<MoverReport> mover{};
   Optional<std::vector<Job>> jobs{};
@@ -229,7 +239,8 @@ struct Brick {
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
                 secret_id, version, write_protected, write_protection_error, pid, since, rotation_ends,
                 longest_request_ms, map_version, total_bytes, free_bytes, total_inodes, free_inodes, pinned_files,
-                file_system, unreadable, clients, replica, mover, jobs, snapshots, operations, uptime_s, open_files);
+                file_system, unreadable, clients, troubled_mounts, replica, mover, jobs, snapshots, operations,
+                uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
   bool has_faulty_disk() const { return disk.has_value() && *disk != DiskHealth::kOk; }

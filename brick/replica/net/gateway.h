@@ -10,6 +10,7 @@
 #include "brick/replica/net/primary_searches.h"
 #include "brick/replica/net/read_service.h"
 #include "brick/server/brick_server.h"
+#include "brick/server/state/mount_reports.h"
 #include "brick/wire/view.h"
 
 namespace voldfs::replica {
@@ -28,6 +29,7 @@ class Gateway {
     std::function<void(LinkKind, Link&)> link;  // the link ends when it returns
     std::function<void()> map_changed;          // one call at a time
     PrimarySearches* searches = nullptr;
+    server::MountReports* mount_reports = nullptr;
     CopyReader read{};  // empty at a witness
   };
 

@@ -104,6 +104,8 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, c
   if (op == Op::kQuota) return answer_quota_query(request, reply);
   const std::string_view text(reinterpret_cast<const char*>(request.data.data()), request.data.size());
   if (op == Op::kEcho) return wire::front_size(request.header) == 0 ? set_reply_text(reply, text) : fail(EPROTO);
+  if (op == Op::kMountReport && context_.handlers.mount_reports != nullptr)
+    return context_.handlers.mount_reports->take(text, boottime_ms());
   const bool changes = op == Op::kMapPut || op == Op::kReplicaCommand;
   if (!changes && op != Op::kMapGet && op != Op::kStatus && op != Op::kViewGet)
     return fail(wire::op_info(op) != nullptr ? EPERM : ENOSYS);

@@ -61,7 +61,7 @@ bool hold(ServerState& server, std::atomic<uint32_t>& count) {
 // Without a session; the connection has proved the volume's secret all the same.
 bool needs_no_session(wire::Op op) {
   return op == wire::Op::kMapGet || op == wire::Op::kMapPut || op == wire::Op::kStatus || op == wire::Op::kQuota ||
-         op == wire::Op::kEcho;
+         op == wire::Op::kEcho || op == wire::Op::kMountReport;
 }
 
 struct Handled {

@@ -17,6 +17,7 @@ Handler handler_of(Op op) {
     case Op::kMapPut: return op_map_put;
     case Op::kStatus: return op_status;
     case Op::kEcho: return op_echo;
+    case Op::kMountReport: return op_mount_report;
     case Op::kLookup: return op_lookup;
     case Op::kCreate: return op_create;
     case Op::kMknod: return op_mknod;

@@ -33,7 +33,7 @@ HandlerFunction op_mover;
 // ops_quota.cc
 HandlerFunction op_quota;
 // ops_session.cc
-HandlerFunction op_map_get, op_map_put, op_status, op_echo;
+HandlerFunction op_map_get, op_map_put, op_status, op_echo, op_mount_report;
 
 // Looks an operation up in the table of all operations. nullptr: unknown.
 const Operation* find_operation(wire::Op op);

@@ -95,6 +95,7 @@ std::string status_document(ServerState& server) {
   out.operations = operations_of(metrics);
   std::vector<status::Client>& clients = out.clients.held.emplace();
   for (const auto& session : server.sessions.all()) clients.push_back(client_of(*session));
+  out.troubled_mounts = server.mount_reports.current(boottime_ms());
   status::read_value(json::parse(server.movers.report(), nullptr, false), out.mover);
   // For developers. Management does not pass these on.
   out.origin.unknown.merge(json::object_t{
@@ -179,6 +180,12 @@ Result<void> op_map_put(Call& call) {
 Result<void> op_echo(Call& call) {
   call.reply.data.assign(call.request.data.begin(), call.request.data.end());
   return {};
+}
+
+Result<void> op_mount_report(Call& call) {
+  if (call.server == nullptr) return fail(ENOSYS);
+  const std::string_view json(reinterpret_cast<const char*>(call.request.data.data()), call.request.data.size());
+  return call.server->mount_reports.take(json, boottime_ms());
 }
 
 Result<void> op_status(Call& call) {

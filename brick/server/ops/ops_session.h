@@ -4,7 +4,7 @@
 
 #include "brick/server/state/operation.h"
 
-// What concerns the brick itself: kMapGet, kMapPut, kStatus, kEcho.
+// What concerns the brick itself: kMapGet, kMapPut, kStatus, kEcho, kMountReport.
 namespace voldfs::server {
 
 // What monitoring reads, in Prometheus' text format: operations, and what each client has asked for.

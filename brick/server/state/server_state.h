@@ -13,6 +13,7 @@
 #include "brick/server/state/lease_table.h"
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/metrics.h"
+#include "brick/server/state/mount_reports.h"
 #include "brick/server/state/payload_pool.h"
 #include "brick/server/state/range_locks.h"
 #include "brick/server/state/read_grants.h"
@@ -102,6 +103,7 @@ struct ServerState {
   SnapshotUpkeep snapshot_upkeep{past, reserve};
   SnapshotUses snapshot_uses{};
   FileIds file_ids{past};
+  MountReports mount_reports{};  // A replica has its own, which outlasts its roles.
 };
 
 }  // namespace voldfs::server

@@ -43,6 +43,9 @@ Explained<Json> Collector::poll_overview() {
     if (brick.contains("replica")) health.push_back(brick.at("replica").at("joined"));
   }
   for (const Json& task : overview.at("tasks")) health.push_back(task.at("state"));
+  for (const auto& [id, brick] : reading->status->bricks) {
+    for (const status::MountReport& mount : *brick.troubled_mounts) health.push_back(mount.client);
+  }
   if (!health_.is_null() && health != health_) doctor_.refresh();
   health_ = std::move(health);
   const Json& volumes = reading->state.at("volumes");

@@ -58,7 +58,7 @@ Explained<Json> examination(const Place& place) {
                                    : "; the rest is examined by its copy, " + kept.path + "."),
                       "voldmgmt writes it again when it starts."));
   if (nothing) {
-    for (const char* area : {"bricks", "ports", "attributes", "maps", "locks"}) unexamined.push_back(area);
+    for (const char* area : {"bricks", "ports", "attributes", "maps", "locks", "mounts"}) unexamined.push_back(area);
   } else if (const auto state = mgmt::ClusterState::from_json(kept.document.value("state", Json())); state) {
     mgmt::ExamineOptions options;
     options.state_dir = place.state_dir;

@@ -95,7 +95,9 @@ Explained<Report> show_cluster_status(const Place& place) {
   const ClusterSummary cluster = summarize(*reading, findings);
   Report report = report_of(*reading, cluster_status_text(cluster), status::written(cluster));
   const auto suffers = [](const VolumeSummary& volume) { return volume.health >= Health::kDegraded; };
-  if (reading->complete() ? !cluster.ok : std::ranges::any_of(cluster.volumes, suffers)) report.exit_code = kExitFailed;
+  const bool users_suffer = std::ranges::any_of(cluster.volumes, suffers) ||
+                            std::ranges::count(cluster.attention, "mounts", &Concern::area) != 0;
+  if (reading->complete() ? !cluster.ok : users_suffer) report.exit_code = kExitFailed;
   return report;
 }
 
