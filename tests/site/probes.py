@@ -1,6 +1,7 @@
 """Each machine runs a probe: a program that keeps writing and syncing through the mount, whatever else happens."""
 
 import errno
+import math
 import os
 import threading
 import time
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from state import Site
 
 PERIOD_S = 0.7
+FAILURES_APART_S = 5  # Failures that are further apart do not belong to one series.
 
 
 class Probe:
@@ -26,6 +28,8 @@ class Probe:
     def __init__(self, site: "Site", machine: Machine) -> None:
         self.site, self.machine = site, machine
         self.synced = self.attempted = self.rollbacks = 0
+        self.failing_from = self.failed_at = -math.inf
+        self.goes_on_in_faults = False
         self.running = threading.Lock()  # It is held during a step, and by whoever pauses the probe.
         self.lane = start_lane()
 
@@ -33,6 +37,13 @@ class Probe:
         self.neighbour = neighbour
         self.step()
         self.lane.submit(self.run)
+
+    def suffers_since(self) -> float:
+        """Returns when its present call began, or its present series of failures. Without either, it is infinite."""
+        calls = [call.begun for call in list(self.site.watch.calls)
+                 if call.machine is self.machine and call.what.startswith("the probe's")]
+        is_failing = time.monotonic() < self.failed_at + FAILURES_APART_S
+        return min([*calls, self.failing_from if is_failing else math.inf])
 
     def read(self, root: Path) -> int:
         return int(Path(f"{root}{PROBES}/{self.machine}").read_bytes().strip(b"\0") or 0)
@@ -75,9 +86,13 @@ class Probe:
             with self.running:
                 disturbances = self.site.disturbances[self.machine]
                 try:
-                    if self.site.is_usable(self.machine):
+                    if self.site.is_usable(self.machine) or self.goes_on_in_faults:
                         self.step()
+                        self.failed_at = -math.inf
                 except OSError as error:
+                    if time.monotonic() >= self.failed_at + FAILURES_APART_S:
+                        self.failing_from = time.monotonic()
+                    self.failed_at = time.monotonic()
                     is_disturbed = disturbances != self.site.disturbances[self.machine] or self.site.may_lose_writes
                     if not is_disturbed and not (error.errno == errno.ENOSPC and self.site.may_be_full()):
                         self.site.findings.add(f"the probe on {self.machine} has failed: {traceback.format_exc(-1)}")

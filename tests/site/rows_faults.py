@@ -34,9 +34,7 @@ def is_tolerated(site: Site) -> bool:
 
 
 def strike(site: Site, chance: random.Random, fault: Fault, begin: Callable[[], None], lasts: bool) -> None:
-    site.disturb(fault.victims)
-    site.fault = fault
-    site.dead_mount_until = time.monotonic() + 2 * DEAD_MOUNT_GRACE_S
+    site.begin(fault)
     if lasts:
         return begin()
     with site.outage():
@@ -158,17 +156,6 @@ def kill_brick(site: Site, chance: random.Random) -> None:
         pass
 
 
-@row(0.5)
-def kill_mount(site: Site, chance: random.Random) -> None:
-    machine = pick(site, chance, site.usable())
-    site.disturb([machine])
-    machine.is_mounted = False
-    end_processes(machine.processes("voldfs"), signal.SIGKILL)
-    site.dead_mount_until = time.monotonic() + DEAD_MOUNT_GRACE_S
-    machine.unmount()
-    site.mount(machine)
-
-
 def restart(site: Site, server: Machine, while_down: Callable[[], None]) -> None:
     """Shuts a server down in order. If ok-to-stop agrees, the volume must go on."""
     is_ok = site.cluster.voldctl("volume", "ok-to-stop", server.name).status == 0
@@ -178,8 +165,7 @@ def restart(site: Site, server: Machine, while_down: Callable[[], None]) -> None
         server.unmount()
     # A plain brick does not remember after a reboot whether it has done a call that was under way.
     with site.at_rest(unless=is_ok), site.outage(unless=is_ok):
-        site.dead_mount_until = time.monotonic() + (0 if is_ok else DEAD_MOUNT_GRACE_S)
-        site.fault = Fault("server-down", {server}, lambda: site.boot([server]))
+        site.begin(Fault("server-down", {server}, lambda: site.boot([server])), 0 if is_ok else DEAD_MOUNT_GRACE_S)
         server.stop_management(signal.SIGTERM)
         end_processes(server.processes(), signal.SIGTERM)
         server.switch_off()

@@ -77,14 +77,14 @@ def expect_all_refused(site: Site, disk: Disk, target: Target) -> None:
     before = target.state_on(disk)
     results = {mistake: make_mistake(site, disk, mistake, target) for mistake in MISTAKES}
     (disk.path / OUTSIDE).unlink(missing_ok=True)
-    expect(f"check 6: whether {disk.brick} is still protected", disk.is_protected(), True)
+    expect(f"check 7: whether {disk.brick} is still protected", disk.is_protected(), True)
     after = target.state_on(disk)
     if after != before and site.conditions & CHANGING:
         return
-    expect(f"check 6: the protected {disk.brick} after the mistakes", after, before)
+    expect(f"check 7: the protected {disk.brick} after the mistakes", after, before)
     for mistake, done in results.items():
         if done.returncode == 0 or not any(refusal in done.stderr for refusal in refusals):
-            raise Failed(f"check 6: {MISTAKES[mistake]} in the protected {disk.brick} has ended with "
+            raise Failed(f"check 7: {MISTAKES[mistake]} in the protected {disk.brick} has ended with "
                          f"{done.returncode}: {done.stderr[:500]}")
 
 
@@ -121,7 +121,7 @@ def await_repair(site: Site, victims: list[Disk], sound: Disk, target: Target) -
     # The command is refused while the primary's role moves.
     eventually(lambda: expect("the exit status of heal verify",
                               site.cluster.voldctl("volume", "heal", VOLUME, "verify").status, 0), poll_s=POLL_S)
-    site.cluster.await_state("check 6: the mistake is in the quarantine, and the copies are equal", is_repaired)
+    site.cluster.await_state("check 7: the mistake is in the quarantine, and the copies are equal", is_repaired)
 
 
 def expect_left_alone(site: Site, chance: random.Random, victims: list[Disk], path: str) -> None:
@@ -130,7 +130,7 @@ def expect_left_alone(site: Site, chance: random.Random, victims: list[Disk], pa
     site.do(chance.choice(site.usable()), chance, lambda work: work.write(path, 0, 100))
     for disk in victims:
         moved = disk.path / OUTSIDE
-        expect(f"check 6: the links of the file that was moved out of {disk.brick}, and whether it has its bytes",
+        expect(f"check 7: the links of the file that was moved out of {disk.brick}, and whether it has its bytes",
                (moved.stat().st_nlink, read_inode(str(moved))[1].data == data), (1, True))
         moved.unlink()
 
@@ -140,7 +140,7 @@ def heed_warning(site: Site, victims: list[Disk]) -> None:
     def expect_warned(wanted: list[Disk]) -> None:
         concerns = [each["what"] for each in site.cluster.voldctl("status").body["attention"]]
         named = [disk.brick for disk in victims for what in concerns if disk.brick in what and "quarantine" in what]
-        expect(f"check 6: the bricks with a quarantine in {concerns}", named, [disk.brick for disk in wanted])
+        expect(f"check 7: the bricks with a quarantine in {concerns}", named, [disk.brick for disk in wanted])
 
     eventually(lambda: expect_warned(victims), poll_s=POLL_S)
     site.cluster.ask("volume", "quarantine", VOLUME, "discard", "all")

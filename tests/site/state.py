@@ -59,6 +59,7 @@ class Site:
         self.notes = open(work / "notes.log", "w", buffering=1)
         self.disturbances: collections.Counter[Machine] = collections.Counter()
         self.fault: Fault | None = None
+        self.no_new_fault = threading.Lock()
         self.is_serving, self.may_lose_writes, self.served_from = True, False, 0.0
         self.full_until = self.tight_until = 0.0
         self.tree = Tree()
@@ -226,6 +227,13 @@ class Site:
         if not unless and begun < self.dead_mount_until:
             self.allow_wait(DEAD_MOUNT_GRACE_S)
         self.is_serving = True
+
+    def begin(self, fault: Fault, dead_mount_s: float = 2 * DEAD_MOUNT_GRACE_S) -> None:
+        """Call this before the fault strikes. Bricks that start within `dead_mount_s` may wait for a victim's mount."""
+        self.disturb(fault.victims)
+        with self.no_new_fault:
+            self.fault = fault
+        self.dead_mount_until = time.monotonic() + dead_mount_s
 
     def mend(self) -> None:
         if fault := self.fault:

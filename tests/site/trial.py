@@ -11,6 +11,7 @@ import rows_bricks
 import rows_clients  # noqa: F401
 import rows_faults
 import rows_mistakes  # noqa: F401
+import rows_mounts  # noqa: F401
 import rows_settings  # noqa: F401
 import rows_snapshots
 from benchmark.disk import end_processes
@@ -21,6 +22,7 @@ from harness.checks import Failed, eventually, expect
 from planner import Pair, Planner, pairs_of
 from shapes import Action, Shape, save_list
 from state import Site
+from status_checks import follow_advice, watch_status
 from table import ROWS, observe
 from verdicts import (check_bricks, check_list, check_no_crash, check_protection, check_quarantines, check_quotas,
                       check_tree)
@@ -52,6 +54,7 @@ class Trial:
             self.findings.note, self.findings.keep_evidence = self.site.note, self.keep_evidence
             self.findings.end_mounts = self.end_mounts
             self.site.install()
+            watch_status(self.site)
             self.look()
             for action in self.planned() if self.given is None else self.given:
                 self.perform(action)
@@ -147,6 +150,11 @@ class Trial:
             rows_bricks.remove_brick_commit(site, chance)
         site.cluster.await_state("the rebalance ends", lambda: site.cluster.task.get("state") != "in progress")
         self.look()
+        while "old" in site.conditions:  # Status advises this too.
+            rows_faults.update_server(site, chance)
+            self.look()
+        follow_advice(site, chance)
+        self.look()
         self.tell("the last checks")
         for machine in site.machines:
             check_tree(site, machine)
@@ -158,7 +166,7 @@ class Trial:
         site.cluster.ask("volume", "stop", VOLUME)
         disks = site.cluster.disks()
         eventually(lambda: expect("the running bricks", [disk.brick for disk in disks if disk.brick_pid()], []))
-        eventually(lambda: expect("check 6: the stopped bricks that are protected",
+        eventually(lambda: expect("check 7: the stopped bricks that are protected",
                                   [disk.brick for disk in disks if disk.is_protected()], []))
         check_no_crash(site)
         check_bricks(site)

@@ -1,4 +1,4 @@
-"""Checks 1, 2, 5 and 6: the files, the snapshots, the state in which the faults leave the bricks, and the guards
+"""Checks 1, 2, 5 and 7: the files, the snapshots, the state in which the faults leave the bricks, and the guards
 against changes by hand."""
 
 import re
@@ -122,7 +122,7 @@ def check_protection(site: Site) -> None:
     def follow_option() -> None:
         found = {disk.brick: disk.is_protected() for disk in site.cluster.disks()
                  if disk.machine.build is site.build and disk.brick_pid() and has_room_for_map(disk)}
-        expect("check 6: whether the bricks are protected", found, dict.fromkeys(found, site.cluster.wants_protection))
+        expect("check 7: whether the bricks are protected", found, dict.fromkeys(found, site.cluster.wants_protection))
 
     if site.has_management and not site.fault:
         eventually(follow_option, PROTECTION_S, POLL_S)
@@ -132,7 +132,7 @@ def check_quarantines(site: Site) -> None:
     """Status warns of each disputed entry. No fault of this test is a cause for one, except for a change by hand."""
     for brick, held in site.cluster.quarantines().items():
         if held["disputed"] and brick not in site.mistaken:
-            site.findings.add(f"check 6: nobody has changed {brick}, but its quarantine holds {held['newest']}")
+            site.findings.add(f"check 7: nobody has changed {brick}, but its quarantine holds {held['newest']}")
             site.mistaken.add(brick)  # One report is enough.
 
 
