@@ -12,6 +12,7 @@
 #include "mgmt/host/examine_damage.h"
 #include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/examine_sets.h"
+#include "mgmt/host/examine_task_outcome.h"
 #include "mgmt/host/mount_troubles.h"
 #include "mgmt/host/older_programs.h"
 #include "mgmt/host/snapshot_health.h"
@@ -111,9 +112,12 @@ AccessReport examine_volumes(const ClusterState& state) {
   for (Json& each : examine_delays(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_releases(state, bricks)) report.findings.push_back(std::move(each));
-  for (const auto& [name, volume] : state.volumes)
+  for (const auto& [name, volume] : state.volumes) {
+    for (Json& each : examine_task_outcome(volume->map, volume->task_notes, bricks))
+      report.findings.push_back(std::move(each));
     for (Json& each : examine_snapshots(volume->map, bricks, std::time(nullptr)))
       report.findings.push_back(std::move(each));
+  }
   for (const auto& [name, survey] : surveys.get())
     for (Json& each : examine_quotas(state.volume(name)->map, survey, bricks))
       report.findings.push_back(std::move(each));

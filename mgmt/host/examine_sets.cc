@@ -6,7 +6,6 @@
 
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/examine.h"
-#include "mgmt/host/examine_task_outcome.h"
 #include "mgmt/host/set_outage.h"
 #include "mgmt/host/task_status.h"
 
@@ -122,8 +121,6 @@ Json examine_sets(const ClusterState& state, const status::Bricks& bricks) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (volume->map.started && !brick.replicas.empty()) examine_set(name, brick, bricks, findings);
     }
-    for (Json& each : examine_task_outcome(volume->map, volume->task_notes, bricks))
-      findings.push_back(std::move(each));
     if (std::ranges::none_of(volume->map.bricks, is_becoming_plain)) continue;
     if (const std::string mounts = list_mounts(volume->map, bricks); !mounts.empty())
       findings.push_back(finding("warning", "bricks", "Volume " + name + " waits for its switch to plain bricks.",

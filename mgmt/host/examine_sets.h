@@ -5,7 +5,7 @@
 
 namespace voldfs::mgmt {
 
-// The doctor's findings about the replica sets and the last tasks of all started volumes, as from examine_node(). Pure.
+// The doctor's findings about the replica sets of all started volumes, as from examine_node(). Pure.
 Json examine_sets(const ClusterState& state, const status::Bricks& bricks);
 
 }  // namespace voldfs::mgmt
