@@ -10,8 +10,8 @@
 
 #include <algorithm>
 #include <climits>
-#include <csignal>
 
+#include "brick/base/disk/lease_probe.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -105,12 +105,8 @@ Result<bool> is_used_on_host(Store& store, const wire::ObjectRef& file) {
   const auto own = store.open_files().descriptors_of_file(file.id);
   if (store.is_replicated() && !own.empty()) return false;  // it hands out no descriptors
 
-  // The kernel grants a write lease only to a file's sole user. Its signal about a conflict is ignored.
-  if (::fcntl(object->fd(), F_SETSIG, SIGURG) != 0) return fail_errno();
   const auto end = std::ranges::find_if(own, [](const auto& descriptor) { return !descriptor->suspend(); });
-  Result<bool> is_used = false;
-  if (::fcntl(object->fd(), F_SETLEASE, F_WRLCK) != 0) is_used = errno == EAGAIN ? Result<bool>(true) : fail_errno();
-  else if (::fcntl(object->fd(), F_SETLEASE, F_UNLCK) != 0) is_used = fail_errno();
+  Result<bool> is_used = has_other_opens(object->fd());
   for (const auto& descriptor : std::span(own.begin(), end))
     if (const auto resumed = descriptor->resume(); !resumed) is_used = fail(resumed.error());
   return is_used;

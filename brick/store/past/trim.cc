@@ -6,8 +6,8 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
-#include <csignal>
 
+#include "brick/base/disk/lease_probe.h"
 #include "brick/store/disk/disk.h"
 
 namespace voldfs::store::past {
@@ -30,14 +30,8 @@ Result<void> punch_pieces(int fd, std::span<const uint64_t> pieces) {
   return {};
 }
 
-// A process may still have mapped a descriptor that a plain brick has handed out before its first snapshot. The kernel
-// grants a write lease only to a file's sole user. Its signal about a conflict is ignored.
-Result<bool> may_be_mapped(int fd) {
-  if (disk().is_replicated()) return false;
-  if (::fcntl(fd, F_SETSIG, SIGURG) != 0) return fail_errno();
-  if (::fcntl(fd, F_SETLEASE, F_WRLCK) != 0) return errno == EAGAIN ? Result<bool>(true) : fail_errno();
-  return ::fcntl(fd, F_SETLEASE, F_UNLCK) == 0 ? Result<bool>(false) : fail_errno();
-}
+// A process may still have mapped a descriptor that a plain brick has handed out before its first snapshot.
+Result<bool> may_be_mapped(int fd) { return disk().is_replicated() ? false : has_other_opens(fd); }
 
 Result<void> trim_to_records(int dot, const std::string& path, const RecordPaths& records, bool is_closing) {
   struct stat file {};

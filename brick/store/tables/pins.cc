@@ -1,8 +1,8 @@
 #include "brick/store/tables/pins.h"
 
 #include <fcntl.h>
-#include <signal.h>
 
+#include "brick/base/disk/lease_probe.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle.h"
 #include "brick/wire/status.h"
@@ -83,16 +83,11 @@ void Pins::free_if_idle(const Id& id) {
   shard.freed.notify_all();
 }
 
-// The lease is given back at once. A process that opens the file for writing in between waits for that; the kernel's
-// signal about it is ignored.
 bool Pins::has_writer(const wire::ObjectRef& ref) const {
   RootScope root;
   const auto fd = handles_.open(ref, O_RDONLY);
   if (!fd) return fd.error().code != wire::kStaleHandle;  // gone: nobody else can come by it either
-  ::fcntl(fd->get(), F_SETSIG, SIGURG);
-  if (::fcntl(fd->get(), F_SETLEASE, F_RDLCK) < 0) return true;
-  ::fcntl(fd->get(), F_SETLEASE, F_UNLCK);
-  return false;
+  return has_writers(fd->get()).value_or(true);
 }
 
 bool Pins::is_pinned(const Id& id) const {
