@@ -134,6 +134,7 @@ Result<void> op_write(Call& call) {
                                  call.note.done(call.reply);
                                }};
   await_turn(call, {monotonic_us(), body->size, /*is_divisible=*/false}, body->size);
+  const store::HoleGuard hole = guard_hole(call, *file, offset.value_or(0));
   // Done twice, even a positioned write would undo what others have written in between.
   if (!how.append) call.note.write(positioned_intent(call, *file, *body));
   auto written = store::write_file(call.store, *file, call.request.data, body->offset, how, caller, note);
@@ -156,6 +157,7 @@ Result<void> op_write_back(Call& call) {
   for (size_t extent = 0; extent < wire::kWriteBackExtentsMax; ++extent) {
     for (uint32_t done = 0; done < body->sizes[extent];) {
       const auto piece = rest.first(await_turn(call, write, body->sizes[extent] - done));
+      const store::HoleGuard hole = guard_hole(call, *file, body->offsets[extent] + done);
       const auto written = store::write_file(call.store, *file, piece, body->offsets[extent] + done, {}, caller, {});
       if (!written || written->size == 0) return fail(written ? Error(EIO) : written.error());
       done += written->size;
@@ -197,6 +199,7 @@ Result<void> op_fallocate(Call& call) {
   if (auto room = allocates ? check_room_for(call, *file, body->offset, body->length) : Result<void>(); !room)
     return room;
   {
+    const store::HoleGuard hole = guard_hole(call, *file, allocates ? body->offset : 0);
     store::CountedInode counted(&call.store.quotas(), file->fd());
     if (auto room = admit_allocation(call.store, counted, *body); !room) return room;
     if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;
@@ -230,6 +233,7 @@ Result<void> op_copy_range(Call& call) {
     const uint64_t there = std::max(size_or_zero(*from), body->offset_from) - body->offset_from;
     if (auto room = check_room_for(call, *to, body->offset_to, std::min(body->size, there)); !room) return room;
   }
+  const store::HoleGuard hole = guard_hole(call, *to, body->offset_to);
   auto written = store::copy_range(call.store, *from, body->offset_from, *to, body->offset_to, body->size,
                                    store::Credentials::of(call.request.header));
   if (!written) return fail(written.error());

@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "brick/server/ops/hand_out.h"
+#include "brick/server/ops/quota_rules.h"
 #include "brick/server/state/session.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/entry/object.h"
@@ -95,6 +96,7 @@ Result<void> op_setattr(Call& call) {
   const auto caller = store::Credentials::of(call.request.header);
   const bool resizes = object->is_file() && (body->valid & wire::kSetSize);
   const auto set_counted = [&] {
+    const auto hole = resizes ? std::optional(guard_hole(call, *object, body->attr.size)) : std::nullopt;
     store::CountedInode counted(resizes ? &call.store.quotas() : nullptr, object->fd());
     return counted.admit_size(body->attr.size).and_then([&] {
       return store::set_attr(call.store, *object, *body, caller);

@@ -2,7 +2,9 @@
 
 #include <fcntl.h>
 
+#include "brick/server/state/server_state.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/store/tables/pins.h"
 
 namespace voldfs::server {
 
@@ -12,6 +14,11 @@ Result<void> admit_allocation(store::Store& store, store::CountedInode& file, co
   const bool is_beyond = end > wire::QuotaUsage::of_file(file.status().st_size).bytes();
   if ((body.mode & FALLOC_FL_KEEP_SIZE) == 0 || !is_beyond) return file.admit_range(body.offset, body.length);
   return store.quotas().space(file.label()).blocks != 0 ? fail(EOPNOTSUPP) : Result<void>();
+}
+
+store::HoleGuard guard_hole(Call& call, const store::Object& file, uint64_t offset) {
+  const bool is_pinned = call.server != nullptr && call.server->pins.is_pinned(file.id());
+  return {call.store.quotas(), file, is_pinned ? 0 : offset};
 }
 
 bool has_quota_for_gathered(store::Store& store, const Id& file) {

@@ -167,9 +167,14 @@ Result<wire::Handle> stage_copy(Store& store, uint16_t coordinator, const wire::
   const RootScope scope;
   const auto fd = make_staged_inode(staging->get(), (*dir)->fd(), step, std::string(target));
   if (!fd) return fail(fd.error());
-  CountedInode counted(&store.quotas(), fd->get());
-  if (auto set = set_id(fd->get(), step.file); !set) return fail(set.error());
-  if (auto set = counted.set_label(kUncounted); !set) return fail(set.error());
+  {
+    CountedInode counted(&store.quotas(), fd->get());
+    if (auto set = set_id(fd->get(), step.file); !set) return fail(set.error());
+    if (auto set = counted.set_label(kUncounted); !set) return fail(set.error());
+  }
+  // XFS would preallocate beyond the end of a growing copy, and so fill its holes.
+  const bool is_sparse = S_ISREG(step.attr.mode) && step.attr.blocks * kStatBlock < step.attr.size;
+  if (is_sparse && disk().ftruncate(fd->get(), static_cast<off_t>(step.attr.size)) != 0) return fail_errno();
   for (uint32_t link = 1; link < step.attr.nlink; ++link)
     if (disk().linkat(fd->get(), "", staging->get(), staged_name(step.file, link).c_str(), AT_EMPTY_PATH) != 0)
       return fail_errno();

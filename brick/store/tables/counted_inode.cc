@@ -142,10 +142,11 @@ Result<wire::QuotaUsage> CountedInode::measure(bool renews_holes) {
       .map([](const wire::DirRecord& record) { return wire::QuotaUsage::of_directories(record.subdirectories); });
 }
 
-// XFS preallocates beyond the end of a file that grows, and takes that back later.
+// XFS preallocates beyond the end of a file that grows, and takes that back later. Those blocks would hide holes.
 uint64_t CountedInode::bytes_within_size() const {
   const uint64_t all = bytes_on_disk(status_);
-  return holes_mib_.value_or(0) == 0 ? all : unallocated_bytes(fd_, whole_quota_blocks(status_.st_size), all);
+  const bool is_dense = holes_mib_.value_or(0) == 0 && !makes_hole_;
+  return is_dense ? all : unallocated_bytes(fd_, whole_quota_blocks(status_.st_size), all);
 }
 
 // st_blocks changes outside of requests, and differs between replicas. So only what is noted on the file counts.
@@ -178,6 +179,7 @@ Result<void> CountedInode::check_quotas_of_other_names() {
 }
 
 Result<void> CountedInode::admit_size(uint64_t size) {
+  makes_hole_ = size > static_cast<uint64_t>(status_.st_size);
   return !*this || hole_rule_ == HoleRule::kMeasure ? Result<void>() : admit_range(0, size);
 }
 
@@ -185,6 +187,7 @@ Result<void> CountedInode::admit_range(uint64_t offset, uint64_t size) {
   if (!*this) return {};
   if (size > INT64_MAX || offset > INT64_MAX - size) return fail(EFBIG);
   const uint64_t end = offset + size, old_size = status_.st_size, new_size = std::max(old_size, end);
+  makes_hole_ = offset > old_size;
   const uint64_t filled = holes_filled_by(hole_rule_, fd_, status_, offset, end);
   const uint64_t new_from = std::max(whole_quota_blocks(old_size), offset - offset % wire::kQuotaBlock);
   const uint64_t added = filled + std::max(whole_quota_blocks(end), new_from) - new_from;

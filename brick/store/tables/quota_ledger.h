@@ -67,6 +67,9 @@ class QuotaLedger {
   RecentRenames& renames() { return renames_; }
   // Comes after all other locks of the store. A thread takes one at a time.
   FairSharedMutex& inode_lock(uint64_t inode) { return inode_locks_.at(inode % inode_locks_.size()); }
+  // For HoleGuard, which takes it also while quotas are off, because a write may still run when they are turned on.
+  // Comes before all other locks of the store. A thread takes one at a time.
+  FairSharedMutex& write_lock(const Id& file) { return write_locks_.at(IdHash{}(file) % write_locks_.size()); }
   void set_peers(std::shared_ptr<wire::QuotaPeers> peers);
   std::shared_ptr<wire::QuotaPeers> peers() const;  // null: none yet
 
@@ -147,6 +150,7 @@ class QuotaLedger {
   LabelAudit audit_;
   RecentRenames renames_;
   std::array<FairSharedMutex, 509> inode_locks_;  // a prime, because inode numbers come in strides
+  std::array<FairSharedMutex, 509> write_locks_;
 
   mutable std::mutex mutex_;  // guards all below; taken under an inode's lock
   std::shared_ptr<wire::QuotaPeers> peers_;
