@@ -189,6 +189,7 @@ std::unique_ptr<mgmt::MapService> serve_maps(const mgmt::Node& node, mgmt::Claim
 }
 
 Explained<void> serve(const mgmt::NodeOptions& options, const sigset_t& ends) {
+  if (auto prepared = mgmt::Tls::prepare_openssl(); !prepared) return prepared;
   const auto lock = lock_state(options.state_dir);
   if (!lock) return explain(lock.error());
   auto node = mgmt::Node::start(options);

@@ -1,9 +1,12 @@
 #include "mgmt/net/tls.h"
 
 #include <openssl/bio.h>
+#include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <spdlog/spdlog.h>
 
+#include <cstdio>
 #include <cstdlib>
 
 #include "mgmt/util/secret.h"
@@ -17,10 +20,26 @@ constexpr char kNotBefore[] = "20000101000000Z", kNotAfter[] = "99991231235959Z"
 
 const unsigned char* unsigned_bytes(std::string_view text) { return reinterpret_cast<const unsigned char*>(text.data()); }
 
-// OpenSSL does not fail here but for want of memory, or of Ed25519.
-void must(bool done) {
-  if (!done) std::abort();
+std::string openssl_reason() {
+  const char* const reason = ::ERR_reason_error_string(::ERR_peek_last_error());
+  ::ERR_clear_error();
+  return reason ? reason : "no reason given";
 }
+
+// After Tls::prepare_openssl(), OpenSSL fails here only for lack of memory.
+void must(bool done) {
+  if (done) return;
+  std::fprintf(stderr, "OpenSSL cannot set up the cluster's Ed25519 certificates (%s).\n", openssl_reason().c_str());
+  std::abort();
+}
+
+// The host's crypto policy sets the defaults of a context, and may leave out the only algorithm that nodes sign with.
+bool allow_cluster_tls(SSL_CTX* context) {
+  return restrict_to_tls13(context) && ::SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) == 1 &&
+         SSL_CTX_set1_sigalgs_list(context, "ed25519") == 1 && SSL_CTX_set1_client_sigalgs_list(context, "ed25519") == 1;
+}
+
+OpenSslPtr<EVP_PKEY> new_ed25519_key() { return OpenSslPtr<EVP_PKEY>(::EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519")); }
 
 void set_serial(X509* certificate, std::string_view number) {
   BIGNUM* value = ::BN_bin2bn(unsigned_bytes(number), static_cast<int>(number.size()), nullptr);
@@ -58,6 +77,25 @@ OpenSslPtr<X509> new_certificate(std::string_view serial, const std::string& sub
 
 }  // namespace
 
+Explained<void> Tls::prepare_openssl() {
+  // "?" makes the property a preference (property(7ssl)), so only what the FIPS module lacks comes from elsewhere.
+  if (!new_ed25519_key() && ::EVP_default_properties_is_fips_enabled(nullptr) == 1) {
+    ::ERR_clear_error();
+    if (::EVP_set_default_properties(nullptr, "?fips=yes") == 1 && new_ed25519_key())
+      spdlog::warn("ed25519_outside_fips_module reason=\"the host's FIPS module lacks it, and the cluster needs it\"");
+  }
+  if (!new_ed25519_key())
+    return explain("This host's OpenSSL has no Ed25519 (" + openssl_reason() +
+                   "), which the cluster's certificates need. Activate OpenSSL's default provider in openssl.cnf.");
+  const Tls trial(std::string(kClusterSecretSize, '0'), "trial", "0.0.0.0");
+  const OpenSslPtr<SSL_CTX> context(::SSL_CTX_new(::TLS_method()));
+  if (context && allow_cluster_tls(context.get()) &&
+      ::SSL_CTX_use_certificate(context.get(), trial.certificate_.get()) == 1)
+    return {};
+  return explain("This host's OpenSSL refuses TLS 1.3 with Ed25519 certificates (" + openssl_reason() +
+                 "), which the cluster needs. Choose a crypto policy with a security level of at most 3.");
+}
+
 Tls::Tls(std::string_view secret, const std::string& name, const std::string& address) {
   // Ed25519: every 32 bytes are a key, and its signatures have no random part, so that the authority's certificate is
   // the same on every node, byte by byte.
@@ -72,7 +110,7 @@ Tls::Tls(std::string_view secret, const std::string& name, const std::string& ad
   extend(authority_.get(), authority_.get(), NID_subject_key_identifier, "hash");
   must(::X509_sign(authority_.get(), authority_key_.get(), nullptr) > 0);
 
-  key_.reset(::EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519"));
+  key_ = new_ed25519_key();
   must(key_ != nullptr);
   certificate_ = new_certificate(random_bytes(16), name, issuer, key_.get());
   extend(certificate_.get(), authority_.get(), NID_basic_constraints, "critical,CA:FALSE");
@@ -121,7 +159,7 @@ int Tls::show(SSL* ssl, void* argument) {
 }
 
 void Tls::connecting(SSL_CTX* context, Other& other, std::shared_ptr<const Tls> tls) {
-  must(restrict_to_tls13(context));
+  must(allow_cluster_tls(context));
   other.tls = std::move(tls);
   must(::SSL_CTX_use_certificate(context, other.tls->certificate_.get()) == 1 &&
        ::SSL_CTX_use_PrivateKey(context, other.tls->key_.get()) == 1);
@@ -130,7 +168,7 @@ void Tls::connecting(SSL_CTX* context, Other& other, std::shared_ptr<const Tls> 
 }
 
 void Tls::listening(SSL_CTX* context, const Current& current) {
-  must(restrict_to_tls13(context));
+  must(allow_cluster_tls(context));
   void* const argument = const_cast<Current*>(&current);  // read alone
   ::SSL_CTX_set_cert_cb(context, &Tls::show, argument);
   ::SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);

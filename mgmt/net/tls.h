@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "brick/base/openssl.h"
+#include "brick/base/result.h"
 
 // TLS 1.3 for all that crosses the network between nodes, and for who asks one over TCP. There is nothing to
 // administer: the key of the authority that signs certificates is made of the cluster's secret, so that every node has
@@ -19,6 +20,10 @@ namespace voldfs::mgmt {
 // What one node shows, and what it takes from others. Immutable; any thread.
 class Tls {
  public:
+  // Checks that the host's OpenSSL can make and use the cluster's certificates. If its FIPS module lacks Ed25519, the
+  // process takes that from the default provider from now on. Call it first, while no other thread uses OpenSSL.
+  static Explained<void> prepare_openssl();
+
   // Of the node that others reach at `address`, a literal, and call `name`.
   Tls(std::string_view secret, const std::string& name, const std::string& address);
 

@@ -211,6 +211,7 @@ Explained<void> find_remote(Place& place, const std::string& host) {
   if (!secret)
     return explain(secret.error() + " To ask " + host +
                    " takes the cluster's secret: root has it on every node, and can copy that file to other machines.");
+  if (auto prepared = mgmt::Tls::prepare_openssl(); !prepared) return prepared;
   // Nobody is to come back to this end: its certificate is of no address.
   const auto tls = std::make_shared<const mgmt::Tls>(*secret, "voldctl", "0.0.0.0");
   std::string trouble;
