@@ -96,6 +96,9 @@ voldfs_tests(mount_tests mount 180 ${CMAKE_CURRENT_SOURCE_DIR}/mount/*_test.cc $
 add_library(older_kernel SHARED lib/older_kernel.c)
 target_link_libraries(older_kernel PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(mount_tests older_kernel)
+add_library(no_leases SHARED lib/no_leases.c)
+target_compile_definitions(no_leases PRIVATE _GNU_SOURCE)
+target_link_libraries(no_leases PRIVATE ${CMAKE_DL_LIBS})
 # The tests use /dev/fuse, and run a second time with FUSE over io_uring. tools/test turns the kernel's switch on for the tests
 # that have io_uring in their label. They skip while it is off.
 function(over_io_uring target filter label timeout_s)
@@ -202,6 +205,7 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(monitoring.prometheus monitoring.browser monitoring.faults
     PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
   include(gluster/tests.cmake)
+  include(hosts/tests.cmake)
   include(network/tests.cmake)
   include(quota/tests.cmake)
   include(site/tests.cmake)

@@ -82,7 +82,7 @@ Explained<void> Tls::prepare_openssl() {
   if (!new_ed25519_key() && ::EVP_default_properties_is_fips_enabled(nullptr) == 1) {
     ::ERR_clear_error();
     if (::EVP_set_default_properties(nullptr, "?fips=yes") == 1 && new_ed25519_key())
-      spdlog::warn("ed25519_outside_fips_module reason=\"the host's FIPS module lacks it, and the cluster needs it\"");
+      spdlog::warn("fips_module_bypassed reason=\"the module lacks Ed25519, and the cluster needs it\"");
   }
   if (!new_ed25519_key())
     return explain("This host's OpenSSL has no Ed25519 (" + openssl_reason() +
