@@ -37,6 +37,7 @@ constexpr std::array<FileSystemRequirement, 2> kStoreRequirements{{
 }  // namespace
 
 Explained<void> probe_for_new_brick(int dir, const std::string& path, uint32_t min_free_percent) {
+  if (auto allowed = check_open_by_handle(path); !allowed) return allowed;
   if (const auto failure = try_file_system(dir, kProbeFolder, kStoreRequirements))
     return explain(trial_message(path, *failure));
   struct statvfs disk {};
@@ -46,6 +47,7 @@ Explained<void> probe_for_new_brick(int dir, const std::string& path, uint32_t m
 }
 
 Explained<void> probe_for_existing_brick(int dir, const std::string& path) {
+  if (auto allowed = check_open_by_handle(path); !allowed) return allowed;
   const auto failure = try_file_system(dir, kProbeFolder, kStoreRequirements);
   if (!failure || is_full(failure->error)) return {};
   const std::string message = trial_message(path, *failure);

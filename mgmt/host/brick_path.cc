@@ -1,14 +1,18 @@
 #include "mgmt/host/brick_path.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <map>
 
 #include "brick/base/disk/file_system_trials.h"
@@ -53,6 +57,25 @@ static Explained<void> check_file_system(const std::string& directory, const std
   const auto failure = try_file_system(dir.get(), ".voldfs-probe-" + Id::random().hex());
   if (!failure || !failure->requirement || failure->error.code == EPERM || failure->error.code == EACCES) return {};
   return explain(trial_message(brick, *failure));
+}
+
+static bool has_capability(int capability) {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
+  return ::syscall(SYS_capget, &header, sets.data()) == 0 &&
+         (sets.at(CAP_TO_INDEX(capability)).effective & CAP_TO_MASK(capability)) != 0;
+}
+
+// The daemon's systemd unit denies it open_by_handle_at(2), so there it can go only by the kind of container.
+static Explained<void> check_container(const std::string& brick, bool force) {
+  if (has_capability(CAP_DAC_READ_SEARCH)) return check_open_by_handle(brick);
+  std::string kind;
+  std::ifstream("/run/systemd/container") >> kind;
+  if (kind != "lxc" || force) return {};
+  return explain("Brick " + brick +
+                 ": this node is an LXC container, and LXC by default forbids the system call open_by_handle_at, which "
+                 "a brick needs. Put the brick on the host or in a virtual machine. If the container is privileged and "
+                 "allows the call, say `force`.");
 }
 
 // Without symbolic links, as far as the path exists.
@@ -112,6 +135,7 @@ static Explained<void> check_brick_path(const std::string& path, bool force) {
   if (space.f_flag & ST_RDONLY) return refuse("its file system is read-only.");
   if (space.f_blocks == 0) return refuse("its file system holds no files of users.");
   if (!is_above_min_free(space, kDefaultMinFreePercent)) return refuse("its file system is full.");
+  if (auto allowed = check_container(path, force); !allowed) return allowed;
   // Without CAP_FOWNER, the time of another user's directory could not be put back.
   const bool is_tried_above = !there || (brick.st_uid != ::geteuid() && brick.st_dev == parent.st_dev);
   return check_file_system(is_tried_above ? above.string() : path, path);

@@ -23,8 +23,8 @@ bool names_brick(std::string_view text, const std::string& node, const std::stri
 Explained<void> check_new_brick_path(const std::string& path);
 
 // Why these directories of this node may not become the bricks of a new volume, a sentence for each that may not.
-// Tries out each file system, and leaves nothing behind. `force` allows the root file system, a mount point itself, and
-// several on one file system. `beside`: the bricks that the volume has on this node already.
+// Tries out each file system, and leaves nothing behind. `force` allows the root file system, a mount point itself,
+// several on one file system, and LXC. `beside`: the bricks that the volume has on this node already.
 std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force,
                                            const std::vector<std::string>& beside = {});
 

@@ -144,6 +144,18 @@ std::string trial_message(const std::string& path, const TrialFailure& failure) 
   return subject + ' ' + failure.requirement->lack + " (" + reason + "): " + failure.requirement->remedy + '.';
 }
 
+// The arguments are invalid, so a call that is allowed fails with EBADF or EINVAL.
+Explained<void> check_open_by_handle(const std::string& path) {
+  file_handle none{};
+  const unique_fd opened(::open_by_handle_at(-1, &none, O_RDONLY | O_CLOEXEC));
+  const int error = errno;
+  if (opened || (error != EPERM && error != EACCES && error != ENOSYS)) return {};
+  return explain("The brick " + path + " needs the system call open_by_handle_at, which is refused here (" +
+                 std::generic_category().message(error) +
+                 "). LXC forbids it by default, and other containers need CAP_DAC_READ_SEARCH. Run the brick as root "
+                 "on the host or in a virtual machine.");
+}
+
 bool is_above_min_free(const struct statvfs& disk, uint32_t percent) {
   const bool has_blocks = disk.f_blocks == 0 || disk.f_bavail > disk.f_blocks / 100 * percent;
   const bool has_inodes = disk.f_files == 0 || disk.f_favail > disk.f_files / 100 * percent;

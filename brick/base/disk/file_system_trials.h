@@ -37,6 +37,10 @@ std::optional<TrialFailure> try_file_system(int dir, const std::string& scratch,
 // The sentence for the administrator. `path` names the brick.
 std::string trial_message(const std::string& path, const TrialFailure& failure);
 
+// Fails if the process may not call open_by_handle_at(2) on any file system, which is so in LXC. A process without
+// CAP_DAC_READ_SEARCH may fail too, depending on the kernel. `path` names the brick.
+Explained<void> check_open_by_handle(const std::string& path);
+
 // Whether more than `percent` of the blocks, and of the inodes, are free for users.
 bool is_above_min_free(const struct statvfs& disk, uint32_t percent);
 

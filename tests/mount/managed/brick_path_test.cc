@@ -1,6 +1,8 @@
 #include "mgmt/host/brick_path.h"
 
 #include <gmock/gmock.h>
+#include <linux/capability.h>
+#include <sched.h>
 #include <sys/mount.h>
 
 #include "dht/map/volume_map.h"
@@ -128,6 +130,32 @@ TEST_F(BrickPathTest, FileSystemThatTheBrickWouldRefuse_IsRefusedAtOnce_NothingI
   const std::string crowded = disk("crowded", "size=4m,nr_inodes=8");
   for (int i = 0; i < 8; ++i) std::ofstream(crowded + "/" + std::to_string(i)) << "";
   EXPECT_THAT(refusals({crowded + "/brick"}), ElementsAre(HasSubstr("its file system is full.")));
+}
+
+TEST_F(BrickPathTest, OpenByHandleIsFiltered_IsRefusedAtOnce_AndTheFileSystemIsNotBlamed) {
+  const std::string path = disk("data") + "/brick";
+  with_failing_call({SYS_open_by_handle_at, EPERM}, [&] {
+    EXPECT_THAT(refusals({path}, true), ElementsAre(HasSubstr("open_by_handle_at, which is refused here")));
+  });
+}
+
+// The daemon's unit leaves it neither the capability nor the system call.
+TEST_F(BrickPathTest, DaemonCannotTryOpenByHandle_RefusesOnlyInLxc_AndNotWithForce) {
+  const std::string path = disk("data") + "/brick";
+  with_failing_call({SYS_open_by_handle_at, EPERM}, [&] {
+    ASSERT_EQ(::unshare(CLONE_NEWNS), 0);
+    ASSERT_EQ(::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
+    ASSERT_EQ(::mount("tmpfs", "/run", "tmpfs", 0, nullptr), 0);
+    fs::create_directory("/run/systemd");
+    __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+    __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
+    sets[0].effective = sets[0].permitted = CAP_TO_MASK(CAP_DAC_OVERRIDE) | CAP_TO_MASK(CAP_SYS_ADMIN);
+    ASSERT_EQ(::syscall(SYS_capset, &header, sets), 0);
+    EXPECT_THAT(refusals({path}), IsEmpty());
+    std::ofstream("/run/systemd/container") << "lxc\n";
+    EXPECT_THAT(refusals({path}), ElementsAre(HasSubstr("this node is an LXC container")));
+    EXPECT_THAT(refusals({path}, true), IsEmpty());
+  });
 }
 
 TEST_F(BrickPathTest, Create_NodesRefuse_NothingIsMadeAndEachReasonIsSaid) {

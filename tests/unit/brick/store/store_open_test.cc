@@ -87,6 +87,15 @@ TEST_F(StoreOpen, FileSystemLacksACall_NoBrickIsMade_AnExistingOneStarts) {
   for (const auto& lack : lacks) test::with_failing_call(lack.first, [&] { EXPECT_EQ("opened", refusal(options_)); });
 }
 
+TEST_F(StoreOpen, OpenByHandleIsFiltered_NewAndExistingBricksSaySo) {
+  const auto expect_refusal = [&] { EXPECT_THAT(refusal(options_), HasSubstr("LXC forbids it")); };
+  options_.init = true;
+  test::with_failing_call({SYS_open_by_handle_at, EPERM}, expect_refusal);
+  ASSERT_EQ("opened", refusal(options_));
+  options_.init = false;
+  test::with_failing_call({SYS_open_by_handle_at, EPERM}, expect_refusal);
+}
+
 TEST_F(StoreOpen, TwoServersHaveThePath_BrickMustBeNamedOnce) {
   auto map = nlohmann::json::parse(map_text(volume_, brick_, 1));
   const Id second = Id::random();
