@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "brick/base/config/snapshot_list.h"
 #include "tools/ctl/cluster/snapshots/snapshot_verbs.h"
@@ -77,7 +78,7 @@ std::string describe_snapshot_brick(XmlElement& volume, const Json& brick) {
   field("Brick PID", "pid", brick.at("pid").dump(), is_online);
   field("Data Percentage", "data_percentage", fmt::format("{:.2f}", 100 * used / std::max(size, 1.0)), is_online);
   field("LV Size", "lvSize", fmt::format("{:.2f}g", size / (1 << 30)), is_online);
-  return text + "\n";
+  return text;
 }
 
 Answer snapshot_settings_answer(const Json& volumes) {
@@ -105,6 +106,7 @@ Explained<Answer> accept_snapshot_settings(Context& context, const Arguments& ar
   Answer answer;
   XmlElement& config = answer.xml.open("snapConfig").open(has_volume ? "volumeConfig" : "systemConfig");
   if (has_volume) config.add("name", arguments[0]);
+  std::set<std::string_view> limits;
   for (size_t i = has_volume ? 1 : 0; i < arguments.size(); i += 2) {
     const auto* const setting = std::ranges::find(kSnapshotSettings, arguments[i], &SnapshotSetting::key);
     if (setting == std::end(kSnapshotSettings)) return context.misused();
@@ -112,10 +114,13 @@ Explained<Answer> accept_snapshot_settings(Context& context, const Arguments& ar
       return explain(fmt::format("In voldfs, {} is always {}. For a schedule: snapshot config VOLUME keep 24x1h,30x1d.",
                                  setting->key, setting->value));
     config.add(setting->tag, arguments[i + 1]);
+    if (setting->is_limit) limits.insert(setting->key);
     const std::string scope = has_volume ? arguments[0] : "System";
     answer.text += fmt::format("snapshot config: {} {}\n", setting->key,
                                setting->is_limit ? "for " + scope + " set successfully" : "successfully set");
   }
+  if (limits.size() == 2)
+    answer.text = "snapshot config: snap-max-hard-limit & snap-max-soft-limit for system set successfully\n";
   if (!has_volume) return answer;
   return context.volume(arguments[0]).map([&](const Json&) { return answer; });
 }
@@ -201,6 +206,7 @@ Explained<Answer> snapshot_delete(Context& context, const Arguments& arguments) 
   if (!result) return explain(result.error());
   Answer answer{text_if_none(context, result->at("snapshots"))};
   XmlElement& list = answer.xml.open("snapDelete").open("snapshots");
+  if (arguments.size() == 2 || arguments[0] == "all") list.add("snapCount", result->at("snapshots").size());
   for (const Json& snapshot : result->at("snapshots")) {
     answer.text += "snapshot delete: " + snapshot.value("name", "") + ": snap removed successfully\n";
     add_name_and_uuid(list.open("snapshot").add("status", "Success"), snapshot);
