@@ -17,10 +17,20 @@ ADDS_OTHER_SHARES = """cat >>/etc/samba/smb.conf <<END
 [fileid]
     copy = share
     vfs objects = fileid
+[fuse]
+    copy = share
+    vfs objects = glusterfs_fuse
 [bare]
     copy = share
     vfs objects =
 END
+"""
+# Containers have no autofs, so a tmpfs stands in for the entry that systemd's automount leaves below the mount.
+HAS_AN_AUTOMOUNT = """
+source=$(findmnt --noheadings --output=SOURCE /mnt)
+systemctl stop mnt.mount
+mount -t tmpfs systemd-1 /mnt
+mount -t voldfs "$source" /mnt
 """
 
 
@@ -31,6 +41,7 @@ def smbclient(host, commands, name="ada"):
 def alone(site):
     gateway, user = site.client, site.servers[0]
     gateway.run(TYPES_THE_PASSWORD + pages.script(PAGE, "One gateway"))
+    gateway.run(pages.script(PAGE, "Samba 4.22 and later") + "systemctl restart smbd")
     user.run("mkdir /mnt/share/Team; chown 2000 /mnt/share/Team")
     user.run("voldctl volume quota vol enable; voldctl volume quota vol limit-usage /share/Team 1GB")
     site.make_primary(site.servers[1])
@@ -87,14 +98,15 @@ def second_open(site, first, second, share):
 
 def ctdb(site):
     *files, start = pages.blocks(PAGE, "Several gateways with CTDB")
+    site.servers[0].run(HAS_AN_AUTOMOUNT)
     for server in site.servers:
         server.run("".join(block.script for block in files) + ADDS_OTHER_SHARES + start.script)
     await_ctdb(site)
     site.servers[0].run(TYPES_THE_PASSWORD + pages.script(PAGE, "On one of them"))
     site.sync()
     expect("a second gateway's open of a file in use, by share",
-           {share: second_open(site, *site.servers[:2], share) for share in ("share", "fileid", "bare")},
-           {"share": "refused", "fileid": "refused", "bare": "admitted"})
+           {share: second_open(site, *site.servers[:2], share) for share in ("share", "fileid", "fuse", "bare")},
+           {"share": "refused", "fileid": "refused", "fuse": "admitted", "bare": "admitted"})
 
     # The worst case: one server has the cluster lock, the clients' address and the primary.
     victim = leader(site)
