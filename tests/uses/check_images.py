@@ -1,5 +1,7 @@
 """docs/uses/virtual-machines.md. The guest is guest.s, emulated."""
 
+import re
+
 import pages
 import sites
 from harness.checks import expect
@@ -31,6 +33,14 @@ FOR_A_CONTAINER = """
 printf '%s\\n' 'cgroup_controllers = []' 'namespaces = []' 'security_driver = "none"' 'max_core = 0' \\
     >>/etc/libvirt/qemu.conf
 echo 'host_uuid_source = "machine-id"' >>/etc/libvirt/libvirtd.conf
+"""
+PROXMOX_SERVICES = ("pve-guests", "pve-ha-lrm")
+PROXMOX_SERVICE = """[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'findmnt --noheadings --output=FSTYPE --target /mnt/vol >>/root/%N'
+[Install]
+WantedBy=multi-user.target
 """
 
 
@@ -85,7 +95,8 @@ def libvirt(site):
     make_image(source)
     for host in (source, target):
         host.run(FOR_A_CONTAINER + "systemctl start virtlogd.socket libvirtd\n" + pages.script(PAGE, "libvirt"))
-    disk, = pages.blocks(PAGE, "A guest")
+    disk, set_owner = pages.blocks(PAGE, "A guest")
+    source.run(set_owner.script)
     source.write("/root/vm1.xml", DOMAIN.format(disk=disk.text, port=SERIAL_PORT))
     writes = listen(site)
     source.run("virsh create vm1.xml")
@@ -93,10 +104,33 @@ def libvirt(site):
     site.make_primary(source)
     site.sync()
     writes.survives("a live migration", lambda: source.run(pages.script(PAGE, "Live migration")))
+    expect("the image's owner after the migration", target.run(f"stat -c %U {IMAGE}"), "libvirt-qemu\n")
     writes.survives("the primary's server loses power", source.cut_power)
     count = writes.finish()
     target.run("virsh destroy vm1")
     expect_writes(third, count)
 
 
-sites.main(qemu, libvirt)
+def proxmox(site):
+    """Stand-ins for Proxmox's services note whether they were started with the volume."""
+    node = site.client
+    node.run("""systemctl disable --now vol-mounted; systemctl stop mnt.mount; sed -i '/ voldfs /d' /etc/fstab
+        mkdir -p /mnt/pve/other; echo text >/mnt/pve/other/file""")
+    for name in PROXMOX_SERVICES:
+        node.write(f"/etc/systemd/system/{name}.service", PROXMOX_SERVICE)
+    node.run(pages.script(PAGE, "Proxmox") + f"systemctl enable {' '.join(PROXMOX_SERVICES)}")
+    path = re.search(r"--path (\S+)", pages.script(PAGE, "The storage"))[1]
+    expect("the storage's file system", node.run(f"findmnt --noheadings --output=FSTYPE {path}"), "fuse.voldfs\n")
+    expect("another storage's file", node.run("cat /mnt/pve/other/file"), "text\n")
+
+    site.sync()
+    site.cut_power(*site.machines)
+    node.power_on()
+    node.until("journalctl --boot --unit=mnt-vol.mount | grep 'Failed to mount'", sites.COMMAND_S)
+    site.power_on(*site.servers)
+    for name in PROXMOX_SERVICES:
+        node.until(f"systemctl is-active {name}", sites.COMMAND_S)
+        expect(f"what {name} has found", node.run(f"cat /root/{name}"), "fuse.voldfs\n")
+
+
+sites.main(qemu, libvirt, proxmox)
