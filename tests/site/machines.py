@@ -25,6 +25,11 @@ FORMATS = {  # the size of a disk in MiB, and the command that formats it
     "xfs": (320, ("mkfs.xfs", "-q", "-f")),
     "btrfs": (320, ("mkfs.btrfs", "-q", "-f")),
 }
+NO_LEASES = "tests/libno_leases.so"
+FAKETIME = "/usr/$LIB/faketime/libfaketimeMT.so.1"
+# A brick keeps the kernel's clock, because it compares that with time stamps, which no namespace can shift.
+FAKETIME_SETTINGS = ("FAKETIME_SKIP_CMDS=voldbrick", f"FAKETIME_TIMESTAMP_FILE={HOME}/clock",
+                     "FAKETIME_CACHE_DURATION=1", "DONT_FAKE_MONOTONIC=1", "NO_FAKE_STAT=1", "FAKE_UTIME=0")
 BOOT = f"""
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir {HOME}
@@ -159,13 +164,14 @@ def has_room(call, *arguments) -> bool:
 
 
 class Machine:
-    """A server or a client. `build` is the release that is installed on it."""
+    """A server or a client. `build` is the release that is installed on it. An NFS gateway has its leases turned off,
+    and mounts with export=on."""
 
-    def __init__(self, work: Path, host: Host, build: Build, has_own_clock: bool) -> None:
+    def __init__(self, work: Path, host: Host, build: Build, has_own_clock: bool, is_gateway: bool) -> None:
         self.name, self.address, self.host, self.build = host.name, host.address, host, build
         self.home = work / self.name
         self.home.mkdir()
-        self.has_own_clock, self.api_port = has_own_clock, API_PORT
+        self.has_own_clock, self.is_gateway, self.api_port = has_own_clock, is_gateway, API_PORT
         # The machines see each other's processes, and voldmgmt finds a brick by the path of its flag file.
         self.places = {"state": f"{HOME}/state", "conf": f"{HOME}/conf-{self.name}"}
         self.disks: list[Disk] = []
@@ -200,13 +206,11 @@ class Machine:
 
     def program(self, name: str) -> list[str | Path]:
         """Returns the words that start a program of voldfs on this machine."""
-        if not self.has_own_clock:
-            return [*self.enter, self.build.bin / name]
-        # A brick compares its clock with the kernel's time stamps, which no namespace can shift. So it keeps the
-        # kernel's clock.
-        return [*self.enter, "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME_SKIP_CMDS=voldbrick",
-                f"FAKETIME_TIMESTAMP_FILE={HOME}/clock", "FAKETIME_CACHE_DURATION=1", "DONT_FAKE_MONOTONIC=1",
-                "NO_FAKE_STAT=1", "FAKE_UTIME=0", self.build.bin / name]
+        # fs.leases-enable belongs to the whole kernel, so a library imitates it.
+        libraries = [str(self.build.bin.parent / NO_LEASES)] * self.is_gateway
+        libraries += [FAKETIME] * self.has_own_clock
+        settings = [f"LD_PRELOAD={' '.join(libraries)}", *FAKETIME_SETTINGS] * bool(libraries)
+        return [*self.enter, "env", *settings, self.build.bin / name]
 
     def set_clock(self, offset_s: int) -> None:
         self.clock_offset_s = offset_s
@@ -234,7 +238,7 @@ class Machine:
     def mount(self, source: str, at: str = MOUNT_POINT) -> None:
         self.run("mkdir", "-p", at)
         run(*self.program("mount.voldfs"), source, at, "-o",
-            f"secret={HOME}/secret,map-cache={HOME}/maps,log-file={HOME}/mount.log")
+            f"secret={HOME}/secret,map-cache={HOME}/maps,log-file={HOME}/mount.log" + ",export=on" * self.is_gateway)
         self.is_mounted |= at == MOUNT_POINT
 
     def unmount(self, at: str = MOUNT_POINT) -> None:

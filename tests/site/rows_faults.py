@@ -60,6 +60,8 @@ def break_links(site: Site, chance: random.Random, match: str) -> None:
     pairs += [(to, source) for source, to in pairs] * (chance.random() < 0.6)
     victims = set() if peers == [site.client] else {server, *peers} if len(peers) == 1 else {server}
     site.note(f"dropping {match or 'all'} from/to {[(str(source), str(to)) for source, to in pairs]}")
+    if site.shape.uses:  # With a short server.lock-timeout, a few seconds without a link cost a mount its locks.
+        site.release([server, *peers])
     # Release 0.4.0 notices neither lost frames nor a single client that is cut off.
     is_noticed = "old" not in site.conditions or (not match and bool(victims))
     strike(site, chance, Fault("bad-link", victims, repair_links),

@@ -9,6 +9,7 @@ from harness.checks import Failed
 SERVERS = 4
 ARCHIVE_FILES = 1500  # A brick keeps 1024 inodes in reserve, and moving the archive is to need more than those.
 ARCHIVE_SHARE = 0.7
+USES_SHARE = 0.6
 CLIENT_LINKS = ("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")
 
 
@@ -23,6 +24,7 @@ class Shape:
     old: int  # So many servers begin with the previous release.
     tuned: int = 0  # With 1, TCP has large buffers from the start, as many administrators arrange.
     archive: int = 0  # The volume has so many further files, which nobody changes, and begins with few free inodes.
+    uses: int = 0  # With 1, the machines and the volume have all settings that the pages in docs/uses ask for.
 
     @staticmethod
     def draw(seed: int, has_old_build: bool) -> "Shape":
@@ -36,7 +38,8 @@ class Shape:
         if shape.old:
             return replace(shape, tuned=1)  # Release 0.4.0 stalls when a reply fills a socket's buffer.
         can_have_archive = (shape.fs, shape.sets) == ("ext4", 1) and "ms" not in shape.servers
-        return replace(shape, archive=ARCHIVE_FILES) if can_have_archive and chance.random() < ARCHIVE_SHARE else shape
+        has_archive = can_have_archive and chance.random() < ARCHIVE_SHARE
+        return replace(shape, archive=ARCHIVE_FILES * has_archive, uses=int(chance.random() < USES_SHARE))
 
     def __str__(self) -> str:
         return " ".join(["site", *(f"{key}={value}" for key, value in asdict(self).items())])

@@ -18,9 +18,9 @@ from calls import Watch, start_lane
 from cluster import DONE, POLL_S, VOLUME, Cluster
 from findings import Findings
 from harness.builds import Build
-from harness.checks import eventually, run
+from harness.checks import Failed, eventually, run
 from harness.network import Link, Network
-from machines import MOUNT_POINT, Disk, Machine
+from machines import MOUNT_POINT, NO_LEASES, Disk, Machine
 from model import PROBES, Timer, Tree, read_tree
 from probes import Probe
 from shapes import SERVERS, Shape
@@ -76,6 +76,8 @@ class Site:
         self.user_stops = threading.Event()
         self.cluster = Cluster(self)
 
+        if shape.uses and not (build.bin.parent / NO_LEASES).exists():
+            raise Failed(f"{NO_LEASES} is not built")  # The dynamic linker would only warn.
         network = Network(shape.seed)
         hosts = [network.add_host(f"server{number}", Link.parse(shape.servers)) for number in range(1, SERVERS + 1)]
         hosts.append(network.add_host("client", Link.parse(shape.client)))
@@ -86,7 +88,8 @@ class Site:
         run("nft", "add table ip faults; add chain ip faults router { type filter hook forward priority 0; }")
         # The first server is up to date, because the administrator works there.
         self.machines = [Machine(work, host, old_build if old_build and 0 < number <= shape.old else build,
-                                 has_own_clock=number in (2, SERVERS)) for number, host in enumerate(hosts)]
+                                 has_own_clock=number in (2, SERVERS), is_gateway=bool(shape.uses))
+                         for number, host in enumerate(hosts)]
         *self.servers, self.client = self.machines
         self.slow_server = self.servers[shape.seed % SERVERS]  # Only its disks can be made slow.
         self.lane = start_lane()  # of all client work
@@ -108,6 +111,8 @@ class Site:
         kind = {"plain": (), "replica": ("replica", "3"), "arbiter": ("replica", "3", "arbiter", "1")}[self.shape.kind]
         # On a starved machine a peer may answer too late, and the command then changes nothing.
         eventually(lambda: self.cluster.ask("volume", "create", VOLUME, *kind, *bricks), poll_s=POLL_S)
+        if self.shape.uses:
+            self.cluster.ask("volume", "set", VOLUME, "server.lock-timeout", "5")  # as for CTDB
         self.cluster.ask("volume", "start", VOLUME)
         self.cluster.await_health()
         self.hand_out_secret()
