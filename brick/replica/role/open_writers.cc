@@ -3,20 +3,17 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 
-#include <csignal>
-
+#include "brick/base/disk/lease_probe.h"
 #include "brick/base/disk/listing.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs::replica {
 namespace {
 
-// fcntl(2): a read lease is granted only on a file that is open for writing nowhere. It ends with the descriptor.
 Result<bool> has_writer(int dir, const char* name) {
   const unique_fd file(::openat(dir, name, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC));
-  // SIGIO, the default signal for a broken lease, would end the process.
-  if (file && ::fcntl(file.get(), F_SETSIG, SIGURG) == 0 && ::fcntl(file.get(), F_SETLEASE, F_RDLCK) == 0) return false;
-  return errno == EAGAIN || errno == ENOENT ? Result<bool>(errno == EAGAIN) : fail_errno();
+  if (file) return has_writers(file.get());
+  return errno == ENOENT ? Result<bool>(false) : fail_errno();
 }
 
 }  // namespace
