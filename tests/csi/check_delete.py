@@ -7,7 +7,7 @@ import stat
 import host
 from claim import CREATE, DELETE, EXPAND, GIB, MIB, Claim, at_once, sized
 from csi_site import NOBODY
-from harness.checks import eventually, expect
+from harness.checks import eventually, expect, run
 
 DEPTH = 150  # the path is longer than PATH_MAX
 
@@ -121,6 +121,22 @@ def test_any_tree_goes(site):
     claim.call(DELETE)
     expect("whether the claim exists", claim.directory.exists(), False)
     claim.call(DELETE)
+
+
+def test_the_refusal_has_the_path_of_a_protected_file(site):
+    for flag, names, shown in (("i", ["deep", "down"], 'claim/deep/down/file"'),
+                               ("a", ["d" * 150] * 3, f'claim/{"/".join(["d" * 150] * 3)}/file"'),
+                               ("i", [*["d" * 150] * 15, "last"], f'{"d" * 150}/last/file"')):
+        claim = Claim(site, "claim").create()
+        file = claim.directory.joinpath(*names, "file")
+        file.parent.mkdir(parents=True)
+        file.touch()
+        run("chattr", f"+{flag}", file)
+        code, message = claim.outcome(DELETE)
+        run("chattr", f"-{flag}", file)
+        expect(f"the code, and whether {message!r} has the path and the remedy",
+               (code, shown in message, "chattr -ia" in message), ("FAILED_PRECONDITION", True, True))
+        claim.call(DELETE)
 
 
 def test_a_full_claim_goes_and_its_name_starts_afresh(site):

@@ -14,6 +14,7 @@ inline constexpr int64_t kCallMsMax = 120'000;      // whatever the caller's dea
 inline constexpr int64_t kAnswerMs = 500;           // a call gives up so much earlier, so that its reason arrives
 inline constexpr int64_t kPollMs = 10;              // between two looks at what a call waits for
 inline constexpr size_t kMessageSizeMax = 2048;     // of a refusal; gRPC allows 8 KiB after its escapes
+inline constexpr size_t kShownPathSizeMax = 1536;   // of a path in a refusal
 inline constexpr size_t kClaimIdSizeMax = 2048;     // of a static volume
 inline constexpr size_t kMountFlagsSizeMax = 4096;  // as in the specification
 

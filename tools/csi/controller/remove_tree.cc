@@ -23,14 +23,34 @@ class TreeRemoval {
 
   Answer<void> run() {
     while (!path_.empty()) {
-      if (auto stepped = step(); !stepped) return refuse(failure("remove " + quote_for_message(at_), stepped.error()));
+      if (auto stepped = step(); !stepped) return refuse(refusal_for(stepped.error()));
     }
     return {};
   }
 
  private:
+  Refusal refusal_for(Error error) const {
+    Refusal refusal = failure("remove " + quoted_path(), error);
+    if (error.code == EPERM)
+      refusal.message += " It may be immutable or append-only. Clear that with `chattr -ia` on a mount of the volume.";
+    return refusal;
+  }
+
+  // The path of what is being worked on. A very long one loses its beginning, because the caller knows the claim.
+  std::string quoted_path() const {
+    std::string text;
+    const auto append = [&](const std::string& name) {
+      const std::string quoted = quote_for_message(name);
+      text += (text.empty() ? "" : "/") + quoted.substr(1, quoted.size() - 2);
+    };
+    for (const Emptying& level : path_) append(level.name);
+    if (!at_.empty()) append(at_);
+    if (text.size() > kShownPathSizeMax) text.replace(0, text.find('/', text.size() - kShownPathSizeMax), "...");
+    return '"' + text + '"';
+  }
+
   Result<void> step() {
-    at_ = path_.back().name;
+    at_.clear();
     if (session_.deadline().left_ms() == 0) return fail(ETIMEDOUT);
     if (boottime_ms() >= next_check_ms_) return leave_what_has_moved();
     return path_.back().names.empty() ? list_or_remove() : remove_next_name();
@@ -96,7 +116,7 @@ class TreeRemoval {
   VolumeSession& session_;
   dht::Volume& volume_ = session_.volume();
   std::vector<Emptying> path_;  // from the top
-  std::string at_;              // the name that is being worked on
+  std::string at_;              // the name in the last directory that is being removed, if any
   int64_t next_check_ms_ = 0;
 };
 
