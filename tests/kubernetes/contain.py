@@ -14,7 +14,8 @@ NODE = "node1"
 CLONE_NEWCGROUP, CLONE_NEWUTS, CLONE_NEWIPC = 0x02000000, 0x04000000, 0x08000000
 KUBELET_WANTS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic": 10, "kernel/panic_on_oops": 1,
                  "kernel/keys/root_maxkeys": 1000000, "kernel/keys/root_maxbytes": 25000000}
-CHANGE_BY_THEMSELVES = re.compile(r"ns_last_pid|perf_event_max_sample_rate|tainted|/(conf|neigh)/(?!all|default)")
+CHANGE_BY_THEMSELVES = re.compile(r"ns_last_pid|perf_event_max_sample_rate|tainted|hung_task_warnings"
+                                  r"|/(conf|neigh)/(?!all|default)")
 TESTS_GROUPS = "voldfs-"  # other tests may make such groups meanwhile
 
 
