@@ -30,7 +30,7 @@ def test_a_claim_is_a_directory_with_a_limit(site):
     made = claim.call(CREATE, **sized(5 * MIB), volume_capabilities=[capability(mode) for mode in MODES],
                       parameters={"csi.storage.k8s.io/pvc/name": "data"})
     expect("the claim", made["volume"],
-           {"volume_id": f"{site.volume_id}/claims/{claim.name}", "capacity_bytes": 5 * MIB})
+           {"volume_id": f"{site.volume_id}/claims/{claim.name}", "capacity_bytes": 5 * MIB, "volume_context": {}})
     expect("its limit", site.limits()[f"/claims/{claim.name}"], 5 * MIB)
     for path, mode in ((claim.directory.parent, 0o700), (claim.directory, 0o777)):
         found = path.stat()

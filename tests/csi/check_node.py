@@ -5,7 +5,7 @@ import os
 import stat
 
 import host
-from claim import DELETE, GIB, MIB, PUBLISH, STAGE, STATS, UNPUBLISH, UNSTAGE, Claim, at_once, capability
+from claim import CREATE, DELETE, GIB, MIB, PUBLISH, STAGE, STATS, UNPUBLISH, UNSTAGE, Claim, at_once, capability
 from csi_site import AS_NOBODY
 from harness.checks import eventually, expect, run
 
@@ -65,6 +65,35 @@ def test_read_only(site):
     (claim.target("writer") / "new").touch()
 
 
+def test_a_mode_for_writers_counts_also_if_it_is_not_the_first(site):
+    """kubelet passes only the first mode, and the attributes that CreateVolume has returned."""
+    reader = capability("MULTI_NODE_READER_ONLY")
+    for others, error, warnings in (([capability()], "ok", 0), ([], "EROFS", 1)):
+        claim, before = Claim(site, volume_capability=reader), site.node.log.read_text().count("published_read_only")
+        context = claim.call(CREATE, volume_capabilities=[reader, *others])["volume"]["volume_context"]
+        claim.call(STAGE, volume_context=context)
+        claim.call(PUBLISH, "a", volume_context=context)
+        claim.call(PUBLISH, "b", volume_context=context, readonly=True)
+        expect("a write by each pod", [host.error_of((claim.target(pod) / "new").touch) for pod in "ab"],
+               [error, "EROFS"])
+        expect("new warnings", site.node.log.read_text().count("published_read_only") - before, warnings)
+    claim.expect(PUBLISH, "INVALID_ARGUMENT", "writable", "c", volume_context={"writable": "yes"})
+
+
+def test_a_writer_can_write_where_a_reader_has_staged(site):
+    for has_crashed in (False, True):
+        claim = Claim(site, volume_capability=capability(mount_flags=["ro"])).create().mount("reader")
+        if has_crashed:
+            claim.crash()
+        claim.call(PUBLISH, "writer", volume_capability=capability())
+        (claim.target("writer") / "file").write_text("written")
+        claim.mount("reader", "later")
+        for pod in ("reader", "later"):
+            file = claim.target(pod) / "file"
+            expect(f"a read and a write by {pod}", (file.read_text(), host.error_of(file.write_text, "")),
+                   ("written", "EROFS"))
+
+
 def test_mount_options(site):
     options = ["noexec", "transport=tcp,connections=3", "acl"]
     claim = Claim(site, volume_capability=capability(fs_type="fuse.voldfs", mount_flags=options)).create().mount()
@@ -114,7 +143,7 @@ def test_calls_out_of_order(site):
     claim.call(UNPUBLISH)
     claim.call(UNSTAGE)
     claim.expect(PUBLISH, "FAILED_PRECONDITION")
-    claim.expect(STAGE, "INVALID_ARGUMENT|FAILED_PRECONDITION", staging_target_path=str(claim.staging / "none"))
+    claim.expect(STAGE, "FAILED_PRECONDITION", "kubeletDir", staging_target_path=str(claim.staging / "none"))
     claim.call(STAGE)
     claim.expect(PUBLISH, "FAILED_PRECONDITION", staging_target_path=None)
     claim.expect(PUBLISH, "FAILED_PRECONDITION", staging_target_path=str(Claim(site).staging))

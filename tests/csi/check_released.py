@@ -64,7 +64,8 @@ def test_record_of_this_boot_renews_the_mounts(site):
 def test_claim_keeps_its_id_data_and_limit_until_it_is_deleted(site):
     claim = stored_claim(site)
     expect("whether the capability is confirmed", bool(claim.call(VALIDATE).get("confirmed")), True)
-    expect("the answer to a repeated CreateVolume", claim.call(CREATE)["volume"], site.stored["volume"])
+    expect("the answer to a repeated CreateVolume", claim.call(CREATE)["volume"],
+           {**site.stored["volume"], "volume_context": {}})
     target = claim.mount().target()
     expect("the file", (target / "file").read_bytes(), released.CONTENT)
     expect("the claim's size", host.size_of(target), released.LIMIT_BYTES)

@@ -100,6 +100,17 @@ def access_modes(stage):
     sidecars.delete(*modes)
 
 
+def reader_mode_first(stage):
+    claim = pods.claim("mixed", mode="ReadOnlyMany")
+    claim["spec"]["accessModes"].append("ReadWriteMany")
+    kube.create(claim)
+    writer = pods.Writing("mixed", stage.mount.path / sidecars.provision("mixed") / "mixed")
+    pods.start(pods.writer("mixed", "mixed"))
+    writer.expect_unharmed()
+    kube.delete("pod", "mixed")
+    sidecars.delete("mixed")
+
+
 def ways_to_mount(stage):
     kube.patch("storageclass", "voldfs", {"mountOptions": ["noexec", "connections=4"]})
     directory = stage.claim("ways")
@@ -134,5 +145,6 @@ def claims(stage):
         lost_limits(stage)
     with step("all access modes"):
         access_modes(stage)
+        reader_mode_first(stage)
     with step("fsGroup, subPath, read-only and mount options"):
         ways_to_mount(stage)

@@ -62,7 +62,8 @@ def provision(name):
                  "persistentVolumeReclaimPolicy": storage_class["reclaimPolicy"],
                  "claimRef": {key: claim["metadata"][key] for key in ("namespace", "name", "uid")},
                  "csi": {"driver": storage_class["provisioner"], "volumeHandle": made["volume_id"],
-                         "volumeAttributes": {"storage.kubernetes.io/csiProvisionerIdentity": "1-voldfs"},
+                         "volumeAttributes": {"storage.kubernetes.io/csiProvisionerIdentity": "1-voldfs",
+                                              **made["volume_context"]},
                          "controllerExpandSecretRef": reference(storage_class, "controller-expand"),
                          "nodeStageSecretRef": reference(storage_class, "node-stage"),
                          "nodePublishSecretRef": reference(storage_class, "node-publish")}}}, flags=[RIGHTS])

@@ -1,4 +1,5 @@
 #include <gflags/gflags.h>
+#include <spdlog/sinks/dist_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
@@ -40,6 +41,19 @@ DEFINE_validator(state_dir, [](const char*, const std::string& value) {
 namespace voldfs::csi {
 namespace {
 
+// Each call that opens a volume finds its primaries anew, and kubelet repeats Publish about once a minute for each pod.
+// That is no news, unlike in a mount, so this leaves it out of the log.
+class DriverLog : public spdlog::sinks::dist_sink_mt {
+ public:
+  DriverLog() { add_sink(std::make_shared<spdlog::sinks::stderr_sink_mt>()); }
+
+ private:
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    if (!std::string_view(message.payload.data(), message.payload.size()).starts_with("primary_found "))
+      dist_sink::sink_it_(message);
+  }
+};
+
 std::string socket_path(const std::string& flag, const std::string& given) {
   const size_t scheme = given.starts_with("unix://") ? 7 : given.starts_with("unix:") ? 5 : 0;
   std::string path = given.substr(scheme);
@@ -61,6 +75,17 @@ NodeOptions node_options() {
   if (options.voldfs.empty())
     options.voldfs = std::filesystem::read_symlink("/proc/self/exe", unknown).replace_filename("voldfs");
   return options;
+}
+
+// The chart names the directory that kubelet makes for the plugin's own pod. If that is missing, the plugin was given
+// another folder than kubelet's, and would wait there for calls that never come.
+Explained<void> check_pod_directory() {
+  const char* const directory = ::secure_getenv("VOLDCSI_POD_DIR");
+  if (directory == nullptr || ::access(directory, F_OK) == 0) return {};
+  const std::string cause = std::generic_category().message(errno);
+  return explain(fmt::format(
+      "Cannot find {}, kubelet's directory for this pod: {}. Set the chart's value kubeletDir to kubelet's --root-dir.",
+      directory, cause));
 }
 
 // Replaces a socket that is there.
@@ -91,6 +116,7 @@ T or_exit(Explained<T> result) {
 
 [[noreturn]] void serve_until_signal(const std::string& endpoint, const std::string& registry) {
   const bool has_node = FLAGS_services.find("node") != std::string::npos;
+  if (auto found = check_pod_directory(); !found) exit_now(found.error());
   const NodeOptions options = node_options();
   [[maybe_unused]] const unique_fd state_lock =
       has_node ? or_exit(NodeClaims::lock_state(options.state_dir)) : unique_fd();
@@ -132,7 +158,7 @@ T or_exit(Explained<T> result) {
   const std::string registry = FLAGS_registration.empty() ? "" : socket_path("registration", FLAGS_registration);
   if (!registry.empty() && FLAGS_services == "controller")
     exit_for_wrong_flags("--registration needs the node service.");
-  spdlog::set_default_logger(spdlog::stderr_logger_mt("voldcsi"));
+  spdlog::set_default_logger(spdlog::create<DriverLog>("voldcsi"));
   ::umask(077);  // the sockets and all state are this user's alone
   std::signal(SIGPIPE, SIG_IGN);
   if (const auto room = make_room_for_descriptors(); !room)

@@ -82,9 +82,21 @@ Answer<Access> Access::parse(const v1::VolumeCapability& capability, Code unsupp
   return take_group(mount.volume_mount_group(), access).map([&] { return access; });
 }
 
+Answer<void> Access::take_attributes(Fields attributes) {
+  if (const auto writable = attributes.extract(kWritableAttribute)) {
+    if (writable.mapped() != "true" && writable.mapped() != "false")
+      return refuse(Code::INVALID_ARGUMENT, R"(The volume attribute "writable" must be "true" or "false".)");
+    is_writable_in_any_mode = writable.mapped() == "true";
+  }
+  return check_no_settings(attributes, "volume attribute");
+}
+
 bool Access::is_read_only() const {
-  return (flags & MS_RDONLY) != 0 || mode == AccessMode::SINGLE_NODE_READER_ONLY ||
-         mode == AccessMode::MULTI_NODE_READER_ONLY;
+  return (flags & MS_RDONLY) != 0 || (is_reader_mode(mode) && !is_writable_in_any_mode);
+}
+
+bool is_reader_mode(AccessMode::Mode mode) {
+  return mode == AccessMode::SINGLE_NODE_READER_ONLY || mode == AccessMode::MULTI_NODE_READER_ONLY;
 }
 
 // By the specification's table for plugins with SINGLE_NODE_MULTI_WRITER.

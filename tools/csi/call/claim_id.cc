@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "brick/base/config/snapshot_list.h"
 #include "brick/base/text/user_text.h"
 #include "brick/wire/message.h"
 #include "tools/csi/call/limits.h"
@@ -28,7 +29,7 @@ Answer<ClaimId> ClaimId::parse(const std::string& text) {
   if (text.empty()) return missing_field("volume_id");
   const auto malformed = [&](const std::string& why, Code code = Code::INVALID_ARGUMENT) {
     return refuse(code, "The volume id " + quote_for_message(text) + " " + why +
-                            ". Write VOLUME/PATH, or VOLUME/ for the root of a volume.");
+                            ". Write VOLUME/PATH, VOLUME/ for the root of a volume, or VOLUME@SNAPSHOT/PATH.");
   };
   if (text.size() > kClaimIdSizeMax) return malformed("has more than " + std::to_string(kClaimIdSizeMax) + " bytes");
   if (std::ranges::any_of(text, is_control)) return malformed("has a control character");
@@ -37,11 +38,24 @@ Answer<ClaimId> ClaimId::parse(const std::string& text) {
   const size_t slash = text.find('/');
   if (slash == std::string::npos) return malformed("names no directory", Code::NOT_FOUND);
   ClaimId id{text.substr(0, slash), text.substr(slash + 1)};
+  if (const size_t at = id.volume.find('@'); at != std::string::npos) {
+    id.snapshot = id.volume.substr(at + 1);
+    id.volume.resize(at);
+    if (!check_snapshot_name(id.snapshot)) return malformed("has no valid name of a snapshot after its \"@\"");
+  }
   if (!is_plain_name(id.volume) || !wire::check_name(id.volume))
     return malformed("does not begin with the id or name of a volume");
   for (const std::string& name : names_of(id.path))
     if (!wire::check_name(name)) return malformed(name.empty() ? "has a slash too many" : "has too long a name");
   return id;
+}
+
+std::optional<ClaimId> ClaimId::without_suffix() const {
+  const std::string whole = text();
+  const size_t mark = whole.rfind('#');
+  if (mark == std::string::npos || !is_plain_name(whole.substr(mark + 1))) return std::nullopt;
+  auto shorter = parse(whole.substr(0, mark));
+  return shorter ? std::optional(std::move(*shorter)) : std::nullopt;
 }
 
 Answer<void> ClaimId::check_is_in(const dht::VolumeMap& map) const {

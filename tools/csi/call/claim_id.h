@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -9,18 +10,22 @@
 
 namespace voldfs::csi {
 
-// VOLUME/PATH, which CSI calls a volume's id. PersistentVolumes store it, so its form never changes.
+// VOLUME[@SNAPSHOT]/PATH, which CSI calls a volume's id. PersistentVolumes store it, so its meaning never changes.
 struct ClaimId {
   // INVALID_ARGUMENT: it is empty or malformed. NOT_FOUND: it has no slash, and so is nothing of this driver's.
   static Answer<ClaimId> parse(const std::string& text);
 
-  std::string text() const { return volume + "/" + path; }
+  std::string text() const { return volume + (snapshot.empty() ? "" : "@") + snapshot + "/" + path; }
+  // The id without a "#SUFFIX" at the end of its path; nothing if there is none. A suffix lets several
+  // PersistentVolumes name one directory. But "#" is also valid in a name, so only the volume can tell which is meant.
+  std::optional<ClaimId> without_suffix() const;
   Answer<void> check_is_in(const dht::VolumeMap& map) const;  // NOT_FOUND
   // 32 hexadecimal digits, for the name of a file.
   std::string digest() const;
 
-  std::string volume;  // its id; of a static volume also its name
-  std::string path;    // without slashes at its ends, "." and ".."; empty: the root
+  std::string volume;      // its id; of a static volume also its name
+  std::string path;        // without slashes at its ends, "." and ".."; empty: the root
+  std::string snapshot{};  // its name; empty: the live volume
 };
 
 // The directory for the name that CreateVolume is given. No two names get the same, and this never changes.

@@ -1,5 +1,7 @@
 #include "tools/csi/controller/controller_service.h"
 
+#include <algorithm>
+
 #include "tools/csi/call/serve.h"
 
 namespace voldfs::csi {
@@ -18,6 +20,30 @@ Answer<void> check_supported(const auto& request) {
   if (!request.mutable_parameters().empty())
     return refuse(Code::INVALID_ARGUMENT, "A claim has no mutable parameters. Use no VolumeAttributesClass.");
   return check_no_settings(fields_of(request.parameters()), "parameter");
+}
+
+// REQUIRES: check_supported()
+Answer<void> check_can_be_mounted(const v1::ValidateVolumeCapabilitiesRequest& request, const ClaimId& id) {
+  for (const v1::VolumeCapability& capability : request.volume_capabilities()) {
+    Access access = *Access::parse(capability);
+    if (auto taken = access.take_attributes(fields_of(request.volume_context())); !taken) return taken;
+    if (!id.snapshot.empty() && !access.is_read_only())
+      return refuse(Code::FAILED_PRECONDITION, "A snapshot is read-only.");
+  }
+  return {};
+}
+
+// Other claims get no attribute, which a node plugin of release 0.4.0 would refuse. REQUIRES: there is a capability.
+bool needs_writable_attribute(const v1::CreateVolumeRequest& request) {
+  const auto reads = [](const v1::VolumeCapability& each) { return is_reader_mode(each.access_mode().mode()); };
+  return reads(request.volume_capabilities(0)) && !std::ranges::all_of(request.volume_capabilities(), reads);
+}
+
+// For the calls that change a claim.
+Answer<ClaimId> parse_live_id(const std::string& text) {
+  auto id = ClaimId::parse(text);
+  if (!id || id->snapshot.empty()) return id;
+  return refuse(Code::INVALID_ARGUMENT, "The id names a snapshot, which the driver neither expands nor deletes.");
 }
 
 Answer<Capacity> capacity_of(const v1::CapacityRange& range) {
@@ -42,6 +68,8 @@ grpc::Status ControllerService::CreateVolume(grpc::ServerContext* context, const
     return claims_.create(**session, *name, *capacity).map([&](const Claim& claim) {
       response->mutable_volume()->set_volume_id(claim.id.text());
       response->mutable_volume()->set_capacity_bytes(static_cast<int64_t>(claim.bytes));
+      if (needs_writable_attribute(*request))
+        (*response->mutable_volume()->mutable_volume_context())[kWritableAttribute] = "true";
     });
   });
 }
@@ -49,7 +77,7 @@ grpc::Status ControllerService::CreateVolume(grpc::ServerContext* context, const
 grpc::Status ControllerService::DeleteVolume(grpc::ServerContext* context, const v1::DeleteVolumeRequest* request,
                                              v1::DeleteVolumeResponse* /*response*/) {
   return serve("DeleteVolume", request->volume_id(), *context, [&](const Deadline& deadline) -> Answer<void> {
-    const auto id = ClaimId::parse(request->volume_id());
+    const auto id = parse_live_id(request->volume_id());
     // The specification wants success for a volume that does not exist.
     if (!id) return id.error().code == Code::NOT_FOUND ? Answer<void>() : refuse(id.error());
     const auto session = session_for(*request, deadline);
@@ -68,7 +96,7 @@ grpc::Status ControllerService::ControllerExpandVolume(grpc::ServerContext* cont
     if (!capacity) return refuse(capacity.error());
     // Not its mount options: wrong ones must not keep a full claim from growing.
     if (request->volume_capability().has_block()) return refuse(Access::parse(request->volume_capability()).error());
-    const auto id = ClaimId::parse(request->volume_id());
+    const auto id = parse_live_id(request->volume_id());
     if (!id) return refuse(id.error());
     const auto session = session_for(*request, deadline);
     if (!session) return refuse(session.error());
@@ -91,9 +119,8 @@ grpc::Status ControllerService::ValidateVolumeCapabilities(grpc::ServerContext* 
     if (!id) return refuse(id.error());
     const auto session = session_for(*request, deadline);
     if (!session) return refuse(session.error());
-    if (auto found = (*session)->find(*id); !found) return refuse(found.error());
-    const auto supported = check_supported(*request).and_then(
-        [&] { return check_no_settings(fields_of(request->volume_context()), "volume attribute"); });
+    if (auto found = (*session)->resolve(*id); !found) return refuse(found.error());
+    const auto supported = check_supported(*request).and_then([&] { return check_can_be_mounted(*request, *id); });
     if (!supported) return response->set_message(supported.error().message), Answer<void>();
     v1::ValidateVolumeCapabilitiesResponse::Confirmed& confirmed = *response->mutable_confirmed();
     *confirmed.mutable_volume_capabilities() = request->volume_capabilities();

@@ -8,6 +8,7 @@
 
 #include "brick/base/status/record.h"
 #include "tools/csi/call/answer.h"
+#include "tools/csi/call/claim_id.h"
 
 namespace voldfs::csi {
 
@@ -30,7 +31,11 @@ struct ClaimRecord {
   std::string options;  // the user's
   uint64_t flags = 0;   // MS_* among them
   std::map<std::string, Publication> targets;
-  VOLDFS_FIELDS(id, boot, source, port, staging, options, flags, targets);
+  status::Optional<std::string> path{};  // that is mounted, if it is the id's without a suffix
+  status::Optional<std::string> tree{};  // FoundDirectory::tree of the mount, once a Publish has looked it up
+  VOLDFS_FIELDS(id, boot, source, port, staging, options, flags, targets, path, tree);
+
+  const std::string& path_of(const ClaimId& claim) const { return path.has_value() ? *path : claim.path; }
 };
 
 // Empty: the kernel does not tell.

@@ -95,9 +95,9 @@ int become_voldfs(const Escape& escape, const char* start_file, char* const* wor
 // The user's options come first, so that the later ones count.
 std::string options_for(const DaemonOptions& options, const ClaimId& id, const ClaimRecord& record,
                         const ClaimFolder& folder) {
-  return fmt::format(R"(server-port={},{},volume-id={},secret="{}",map-cache="{}/{}",log-file="{}",log-file-mib={})",
+  return fmt::format(R"(server-port={},{},volume-id={},secret="{}",map-cache="{}/{}",log-file="{}",log-file-mib={}{})",
                      record.port, record.options, id.volume, folder.secret_file(), options.maps, id.volume,
-                     folder.log_file(), kDaemonLogMib);
+                     folder.log_file(), kDaemonLogMib, id.snapshot.empty() ? "" : ",snapshot=" + id.snapshot);
 }
 
 Explained<void> check_cgroup(const std::string& cgroup) {
@@ -132,7 +132,7 @@ Explained<void> check_daemons_can_run(const DaemonOptions& options) {
 
 Answer<void> start_daemon(const DaemonOptions& options, const ClaimId& id, const ClaimRecord& record,
                           const ClaimFolder& folder, const Deadline& deadline) {
-  std::vector<std::string> words{options.program, record.source + "/" + id.path, record.staging, "-o",
+  std::vector<std::string> words{options.program, record.source + "/" + record.path_of(id), record.staging, "-o",
                                  options_for(options, id, record, folder)};
   std::vector<char*> pointers(words.size() + 1);
   std::ranges::transform(words, pointers.begin(), [](std::string& word) { return word.data(); });
@@ -148,6 +148,10 @@ Answer<void> start_daemon(const DaemonOptions& options, const ClaimId& id, const
 }
 
 bool has_daemon(const ClaimFolder& folder) { return is_locked(folder, StartByte::kRunning).value_or(false); }
+
+Result<void> disown_daemon(const ClaimFolder& folder) {
+  return ::unlink(folder.start_file().c_str()) < 0 && errno != ENOENT ? fail_errno() : Result<void>();
+}
 
 Answer<void> await_start(const ClaimFolder& folder, const std::string& staging, const Deadline& deadline) {
   do {

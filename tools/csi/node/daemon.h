@@ -29,6 +29,9 @@ Answer<void> start_daemon(const DaemonOptions& options, const ClaimId& id, const
 // Whether a daemon of this folder surely runs, or is starting. It costs far less than asking the mount.
 bool has_daemon(const ClaimFolder& folder);
 
+// Makes has_daemon() disregard the daemon that runs now, which may go on serving the pods that it has.
+Result<void> disown_daemon(const ClaimFolder& folder);
+
 // Waits until an earlier start has ended, or has mounted on `staging`.
 Answer<void> await_start(const ClaimFolder& folder, const std::string& staging, const Deadline& deadline);
 

@@ -48,6 +48,14 @@ Result<DaemonStatus> ask_daemon(const std::string& directory, const Deadline& de
   return status;
 }
 
+bool is_stale(const std::string& path, const Deadline& deadline) {
+  const auto seen = run_in_child(deadline.at_most_ms(kStaleProbeMs), [&] {
+    struct stat root {};
+    return ::stat(path.c_str(), &root) < 0 ? errno : 0;
+  });
+  return !seen && seen.error().code == ESTALE;
+}
+
 Health examine_mount(const std::string& directory, const Deadline& deadline) {
   Health health;
   const auto status = ask_daemon(directory, deadline);
@@ -60,6 +68,8 @@ Health examine_mount(const std::string& directory, const Deadline& deadline) {
     const bool asks_root = status->bricks_down.empty();
     return ::statfs(directory.c_str(), &into) < 0 || (asks_root && ::stat(directory.c_str(), &root) < 0) ? errno : 0;
   });
+  if (!space && space.error().code == ESTALE)
+    health.trouble = "The claim's directory was removed. Once it is back, containers get it when they restart.";
   if (!space && health.trouble.empty())
     health.trouble =
         "The claim's directory does not answer: " + std::generic_category().message(space.error().code) + ".";

@@ -22,6 +22,10 @@ Result<DaemonStatus> ask_daemon(const std::string& directory, const Deadline& de
 // Whether an error of a mount says that its daemon has gone. One that is silent may be only slow.
 inline bool is_dead(Error error) { return error.code == ENOTCONN || error.code == ECONNABORTED; }
 
+// Whether the root of the mount on `path` has been removed, or its snapshot deleted. Such a mount never works again.
+// False also if the mount does not tell within kStaleProbeMs.
+bool is_stale(const std::string& path, const Deadline& deadline);
+
 struct Usage {
   int64_t total = 0, used = 0, available = 0;
 };

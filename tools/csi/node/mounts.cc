@@ -75,12 +75,23 @@ Result<bool> propagates_mounts(const std::string& directory) {
 bool is_mount_of(const MountEntry& mount, const ClaimId& id) {
   const size_t begin = mount.device.find(":/"), end = mount.device.find('/', begin + 2);
   if (mount.type != "fuse.voldfs" || begin == std::string::npos || end == std::string::npos) return false;
-  return mount.device.substr(end + 1) == mangled(id.path) &&
+  const std::string path = mount.device.substr(end + 1);
+  return (path == mangled(id.path) || path == mangled(id.without_suffix().value_or(id).path)) &&
          (Id::parse(id.volume) || mount.device.substr(begin + 2, end - begin - 2) == id.volume);
 }
 
 bool is_mount_of(const MountEntry& mount, const ClaimId& id, const std::string& source) {
   return is_mount_of(mount, id) && mount.device.starts_with(source + "/");
+}
+
+Result<uint64_t> root_inode(const Staging& staging, const Deadline& deadline) {
+  return ask_in_child<uint64_t>(deadline, [&](uint64_t& into) {
+    const int root = open_staged(staging, O_PATH);
+    struct statx found {};
+    if (root < 0 || ::statx(root, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &found) < 0) return errno;
+    into = found.stx_ino;
+    return 0;
+  });
 }
 
 Result<void> bind_mount(const Staging& from, const std::string& path, const std::string& target, unsigned long flags,

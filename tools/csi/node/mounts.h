@@ -18,7 +18,8 @@ Result<std::optional<MountEntry>> top_mount(const std::string& directory);
 // Whether mounts below the directory reach other mount namespaces.
 Result<bool> propagates_mounts(const std::string& directory);
 
-// Whether it is a mount of voldfs, dead or alive, whose source fits the id. A source does not show its volume's id.
+// Whether it is a mount of voldfs, dead or alive, whose source fits the id. A source shows neither its volume's id nor
+// a snapshot, and the id's path may have a suffix.
 bool is_mount_of(const MountEntry& mount, const ClaimId& id);
 // Whether it also has this SERVERS:/VOLUME.
 bool is_mount_of(const MountEntry& mount, const ClaimId& id, const std::string& source);
@@ -27,7 +28,12 @@ bool is_mount_of(const MountEntry& mount, const ClaimId& id, const std::string& 
 struct Staging {
   std::string directory;
   dev_t device = 0;
+  bool is_read_only = false;
+  bool has_bricks_down = false;
 };
+
+// The inode number of the mount's root, as the kernel remembers it.
+Result<uint64_t> root_inode(const Staging& staging, const Deadline& deadline);
 
 // Binds `path` of the staged claim (empty: its root) on top of `target`, which is made if it is missing. `flags` are
 // MS_*. No link is followed.

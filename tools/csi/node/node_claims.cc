@@ -8,6 +8,7 @@
 
 #include "brick/base/disk/listing.h"
 #include "fuse/daemon/mount_table.h"
+#include "tools/csi/node/health.h"
 
 namespace voldfs::csi {
 
@@ -35,9 +36,11 @@ Explained<std::unique_ptr<NodeClaims>> NodeClaims::open(const NodeOptions& optio
   if (auto listed = claims->each_folder(std::bind_front(&NodeClaims::take_over, claims.get())); !listed)
     return explain(failure("list " + claims->directory_, listed.error()).message);
   claims->sweeper_.start("sweeper", [&self = *claims] {
+    int sweeps = 0;
     do {
+      sweeps = (sweeps + 1) % kSweepsPerStaleProbe;
       // If the directory has gone, the next call makes it anew.
-      static_cast<void>(self.each_folder(std::bind_front(&NodeClaims::sweep, &self)));
+      static_cast<void>(self.each_folder(std::bind_front(&NodeClaims::sweep, &self, sweeps == 0)));
     } while (self.sweeper_.wait(kSweepMs));
   });
   return claims;
@@ -73,12 +76,15 @@ Answer<void> NodeClaims::take_over(const ClaimFolder& folder) {
   return {};
 }
 
-// A kubelet that has restarted makes the staging directory before it calls, and fails for ever on a dead mount there.
-Answer<void> NodeClaims::sweep(const ClaimFolder& folder) {
-  if (has_daemon(folder)) return {};
+// A kubelet that has restarted makes the staging directory before it calls, and fails for ever on a dead or stale mount
+// there.
+Answer<void> NodeClaims::sweep(bool probes_root, const ClaimFolder& folder) {
+  const bool is_running = has_daemon(folder);
+  if (is_running && !probes_root) return {};
   const auto record = folder.read();
   if (!record) return refuse(record.error());
   if (!*record || !fuse::mount_on((*record)->staging.c_str())) return {};
+  if (is_running && !is_stale((*record)->staging, Deadline::in_ms(kProbeMs))) return {};
   return ClaimId::parse((*record)->id).and_then([&](const ClaimId& id) {
     return with_claim(id, Deadline::in_ms(kProbeMs),
                       [](StagedClaim& claim) { return claim.clear_dead_staging().map([](const auto&) {}); });

@@ -34,7 +34,7 @@ class NodeClaims {
   explicit NodeClaims(const NodeOptions& options);
   Result<void> each_folder(const std::function<Answer<void>(const ClaimFolder&)>& visit) const;
   Answer<void> take_over(const ClaimFolder& folder);
-  Answer<void> sweep(const ClaimFolder& folder);
+  Answer<void> sweep(bool probes_root, const ClaimFolder& folder);
 
   const std::string directory_;
   NodeContext context_;

@@ -26,8 +26,8 @@ Answer<std::string> path_field(const std::string& name, const std::string& path)
 
 // Of a request to stage or to publish.
 MountRequest mount_request(const std::string& staging, const auto& request) {
-  auto access = check_no_settings(fields_of(request.volume_context()), "volume attribute").and_then([&] {
-    return Access::parse(request.volume_capability(), Code::FAILED_PRECONDITION);
+  auto access = Access::parse(request.volume_capability(), Code::FAILED_PRECONDITION).and_then([&](Access parsed) {
+    return parsed.take_attributes(fields_of(request.volume_context())).map([&] { return parsed; });
   });
   return {staging, std::move(access), Credentials::parse(fields_of(request.secrets()))};
 }
@@ -37,7 +37,7 @@ Refusal explain_failed_mount(Refusal refusal, const ClaimId& id, const Credentia
                              const Deadline& deadline) {
   if (refusal.code != Code::UNAVAILABLE || deadline.left_ms() == 0) return refusal;
   const auto session = VolumeSession::open(credentials, deadline.at_most_ms(kProbeMs));
-  const auto found = session ? (*session)->find(id).map([](const auto&) {}) : refuse(session.error());
+  const auto found = session ? (*session)->resolve(id).map([](const auto&) {}) : refuse(session.error());
   return found || found.error().code == Code::UNAVAILABLE ? refusal : found.error();
 }
 

@@ -8,6 +8,7 @@
 #include "fuse/daemon/mount_table.h"
 #include "tools/csi/call/map_search.h"
 #include "tools/csi/node/health.h"
+#include "tools/csi/node/named_directory.h"
 #include "tools/csi/node/subpaths.h"
 
 namespace voldfs::csi {
@@ -19,6 +20,8 @@ Publication publication_of(const Access& access, bool is_read_only) {
   if (access.group) publication.group = *access.group;
   return publication;
 }
+
+bool is_writer(const Publication& publication) { return (publication.flags & MS_RDONLY) == 0; }
 
 bool is_exclusive(const Publication& publication) {
   return is_exclusive_mode(static_cast<v1::VolumeCapability::AccessMode::Mode>(publication.mode));
@@ -85,8 +88,10 @@ Answer<void> StagedClaim::stage_first(const MountRequest& request) {
   const auto mounted = own_mount_on(request.staging, credentials->source);
   if (!mounted) return refuse(mounted.error());
   if (!*mounted && ::access((request.staging + "/.").c_str(), F_OK) < 0)
-    return refuse(Code::FAILED_PRECONDITION,
-                  "The staging path " + quote_for_message(request.staging) + " is not a directory.");
+    return refuse(
+        Code::FAILED_PRECONDITION,
+        "The staging path " + quote_for_message(request.staging) +
+            " is not a directory that the driver can see. The chart's value kubeletDir must be kubelet's --root-dir, with which this path begins.");
   const auto staged =
       begin_record(request.staging, *request.access, *credentials).and_then([&] { return ensure_daemon(); });
   if (staged) return {};
@@ -118,15 +123,19 @@ Answer<void> StagedClaim::publish_first(const MountRequest& request) {
   // Servers that are out of reach say nothing against the secret.
   if (auto renewed = renew_credentials(request); !renewed && renewed.error().code != Code::UNAVAILABLE) return renewed;
   const Publication wanted = publication_of(*request.access, request.is_read_only);
+  if (!id_.snapshot.empty() && is_writer(wanted))
+    return refuse(Code::FAILED_PRECONDITION,
+                  "A snapshot is read-only. Give its PersistentVolume only the access mode ReadOnlyMany, or set "
+                  "persistentVolumeClaim.readOnly in the pod.");
   forget_unmounted_targets();
   for (const auto& [other, publication] : record_->targets) {
     if (is_exclusive(wanted) || is_exclusive(publication))
       return refuse(Code::FAILED_PRECONDITION, "The claim's access mode allows one target, and it is published at " +
                                                    quote_for_message(other) + ".");
   }
-  const auto staging = ensure_daemon();
+  const auto staging = staging_for_new_target(*request.access, wanted);
   if (!staging) return refuse(staging.error());
-  if (wanted.group.has_value() && (wanted.flags & MS_RDONLY) == 0) {
+  if (wanted.group.has_value() && is_writer(wanted)) {
     // A volume that is read-only can still be read.
     if (auto set = set_root_group(*staging, *wanted.group, deadline_); !set && set.error().code != EROFS)
       return refuse(failure("give the claim the pod's group", set.error()));
@@ -139,6 +148,11 @@ Answer<void> StagedClaim::publish_first(const MountRequest& request) {
     return refuse(std::move(refusal));
   }
   spdlog::info("claim_published claim={} target={}", quote_for_message(id_.text()), quote_for_message(request.target));
+  if (!is_writer(wanted) && !request.is_read_only && (request.access->flags & MS_RDONLY) == 0 && id_.snapshot.empty())
+    spdlog::warn(
+        "published_read_only claim={} reason=\"The volume's first access mode is ReadOnlyMany. If the pod is to write, "
+        "put a mode for writers first.\"",
+        quote_for_message(id_.text()));
   return {};
 }
 
@@ -166,7 +180,7 @@ Answer<void> StagedClaim::renew_target(const MountRequest& request, const MountE
     if (auto written = folder_.write(*record_); !written) return written;
   }
   const unsigned long flags = record_->targets.at(request.target).flags;
-  const auto staging = ensure_daemon();
+  const auto staging = staging_for_old_target();
   if (!staging) return refuse(staging.error());
   // First, because kubelet itself meddles with subpaths that differ from a working target.
   if (auto renewed = renew_subpaths(*staging, id_, target.directory, flags, deadline_); !renewed)
@@ -178,6 +192,53 @@ Answer<void> StagedClaim::renew_target(const MountRequest& request, const MountE
   return {};
 }
 
+// A new pod gets no mount unless that is known to be of the right directory, and writable if the pod is to write.
+Answer<Staging> StagedClaim::staging_for_new_target(const Access& access, const Publication& wanted) {
+  // The readers keep their flags, which are in their own entries.
+  if (is_writer(wanted) && (record_->flags & MS_RDONLY) != 0) {
+    record_->options = access.options;
+    record_->flags = access.flags;
+    if (auto written = folder_.write(*record_); !written) return refuse(written.error());
+  }
+  auto staging = ensure_daemon();
+  if (staging && staging->is_read_only && is_writer(wanted))
+    staging = retire_daemon("its mount is read-only, and a pod is to write").and_then([&] { return ensure_daemon(); });
+  if (!staging) return staging;
+  const auto named = look_up_claim(id_, *record_, folder_, node_.daemon.maps, deadline_.at_most_ms(kLookUpMs));
+  return named ? follow_directory(*staging, *named) : refuse(named.error());
+}
+
+// A pod that runs keeps a mount that works, unless the claim's path is known to lead to another directory.
+Answer<Staging> StagedClaim::staging_for_old_target() {
+  auto staging = ensure_daemon();
+  // During an outage, the repeated calls of all pods would otherwise wait in turn for the claim's lock.
+  if (!staging || staging->has_bricks_down) return staging;
+  const auto named = look_up_claim(id_, *record_, folder_, node_.daemon.maps, deadline_.at_most_ms(kProbeMs));
+  if (named) return follow_directory(*staging, *named);
+  spdlog::warn("old_mount_kept claim={} reason=\"{}\"", quote_for_message(id_.text()), named.error().message);
+  return staging;
+}
+
+Answer<Staging> StagedClaim::follow_directory(const Staging& staging, const FoundDirectory& named) {
+  const auto is_current = is_mounted_at(named, staging, *record_, deadline_);
+  if (!is_current) return refuse(failure("look at " + quote_for_message(staging.directory), is_current.error()));
+  if (!*is_current) {
+    if (auto retired = retire_daemon("the claim's directory was replaced"); !retired) return refuse(retired.error());
+  }
+  if (*record_->tree != named.tree.hex()) {
+    record_->tree = named.tree.hex();
+    if (auto written = folder_.write(*record_); !written) return refuse(written.error());
+  }
+  return *is_current ? staging : ensure_daemon();
+}
+
+// Takes a daemon that still runs off the staging path. It serves its pods on, and ends with the last of their mounts.
+Answer<void> StagedClaim::retire_daemon(const char* reason) {
+  spdlog::info("daemon_retired claim={} reason=\"{}\"", quote_for_message(id_.text()), reason);
+  const auto bare = disown_daemon(folder_).and_then([&] { return unmount_layers(record_->staging, id_, deadline_); });
+  return bare ? Answer<void>() : refuse(failure("unmount " + quote_for_message(record_->staging), bare.error()));
+}
+
 Answer<std::optional<Staging>> StagedClaim::clear_dead_staging() {
   if (!record_) return std::nullopt;
   const std::string& staging = record_->staging;
@@ -185,7 +246,10 @@ Answer<std::optional<Staging>> StagedClaim::clear_dead_staging() {
   if (!mounted) return refuse(mounted.error());
   if (!*mounted) return std::nullopt;
   const auto status = ask_daemon(staging, deadline_);
-  if (status) return Staging{staging, (*mounted)->number};
+  if (status && is_stale(staging, deadline_))
+    return retire_daemon("the claim's directory was removed").map([] { return std::optional<Staging>(); });
+  if (status)
+    return Staging{staging, (*mounted)->number, (*mounted)->is_mounted_read_only, !status->bricks_down.empty()};
   if (!is_dead(status.error()))
     return refuse(Code::UNAVAILABLE, "The mount's daemon does not answer. If it hangs, kill it: it is started again.");
   spdlog::warn("daemon_dead claim={} next=\"it is started again when kubelet calls\"", quote_for_message(id_.text()));
@@ -204,8 +268,9 @@ Answer<Staging> StagedClaim::ensure_daemon() {
       start_daemon(node_.daemon, id_, *record_, folder_, deadline_).and_then([&] { return own_mount_on(staging, ""); });
   if (!mounted) return refuse(mounted.error());
   if (!*mounted) return refuse(Code::UNAVAILABLE, "The mount has ended as soon as it was made.");
-  spdlog::info("claim_staged claim={} staging={}", quote_for_message(id_.text()), quote_for_message(staging));
-  return Staging{staging, (*mounted)->number};
+  spdlog::info("claim_staged claim={} directory={} staging={}", quote_for_message(id_.text()),
+               quote_for_message("/" + record_->path_of(id_)), quote_for_message(staging));
+  return Staging{staging, (*mounted)->number, (*mounted)->is_mounted_read_only};
 }
 
 // ALREADY_EXISTS: something else is mounted there. `source` is given for a mount that the record does not vouch for.
@@ -221,6 +286,13 @@ Answer<std::optional<MountEntry>> StagedClaim::own_mount_on(const std::string& d
 Answer<void> StagedClaim::begin_record(const std::string& staging, const Access& access,
                                        const Credentials& credentials) {
   record_ = ClaimRecord{id_.text(), this_boot(), "", 0, staging, access.options, access.flags, {}};
+  // This is decided once, so that a pod never moves between "www#2" and "www" when one of them is made or removed.
+  if (id_.without_suffix()) {
+    const auto session = VolumeSession::open(credentials, deadline_.at_most_ms(kLookUpMs));
+    const auto found = session ? (*session)->resolve(id_) : refuse(session.error());
+    if (!found) return refuse(found.error());
+    if (found->path != id_.path) record_->path = found->path;
+  }
   return store(credentials);
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "tools/csi/call/access.h"
+#include "tools/csi/call/volume_session.h"
 #include "tools/csi/node/claim_folder.h"
 #include "tools/csi/node/daemon.h"
 #include "tools/csi/node/log_relay.h"
@@ -44,7 +45,7 @@ class StagedClaim {
   Answer<void> unstage(const std::string& staging);
   Answer<void> publish(const MountRequest& request);
   Answer<void> unpublish(const std::string& target);
-  // Returns the daemon's mount, if there is one that works. A dead one is unmounted.
+  // Returns the daemon's mount, if there is one that works. One that is dead or stale is unmounted.
   Answer<std::optional<Staging>> clear_dead_staging();
 
  private:
@@ -53,7 +54,11 @@ class StagedClaim {
   Answer<void> publish_first(const MountRequest& request);
   Answer<void> publish_again(const MountRequest& request, const MountEntry& target);
   Answer<void> renew_target(const MountRequest& request, const MountEntry& target);
+  Answer<Staging> staging_for_new_target(const Access& access, const Publication& wanted);
+  Answer<Staging> staging_for_old_target();
+  Answer<Staging> follow_directory(const Staging& staging, const FoundDirectory& named);
   Answer<Staging> ensure_daemon();
+  Answer<void> retire_daemon(const char* reason);
 
   Answer<std::optional<MountEntry>> own_mount_on(const std::string& directory, const std::string& source) const;
   Answer<void> begin_record(const std::string& staging, const Access& access, const Credentials& credentials);

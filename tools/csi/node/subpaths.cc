@@ -13,6 +13,7 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/text/user_text.h"
 #include "fuse/daemon/mount_table.h"
+#include "tools/csi/node/health.h"
 
 namespace voldfs::csi {
 namespace {
@@ -36,18 +37,20 @@ Result<void> remove_spare(const std::string& folder, const Deadline& deadline) {
 // Each name in a container's folder, with the path in the claim that is bound on it. Nothing: none is.
 using Subpaths = std::map<std::string, std::optional<std::string>>;
 
-// Empty: no bind is dead.
-Result<Subpaths> subpaths_to_renew(const std::string& folder, dev_t alive, const ClaimId& id) {
+// Empty: every bind is of the present daemon, and of a file that still exists.
+Result<Subpaths> subpaths_to_renew(const std::string& folder, const Staging& staging, const ClaimId& id,
+                                   const Deadline& deadline) {
   const auto names = names_in(AT_FDCWD, folder.c_str());
   if (!names) return fail(names.error());
   Subpaths subpaths;
   bool has_dead = false;
   for (const std::string& name : *names) {
-    const auto top = top_mount(fmt::format("{}/{}", folder, name));
+    const std::string place = fmt::format("{}/{}", folder, name);
+    const auto top = top_mount(place);
     if (!top) return fail(top.error());
     std::optional<std::string>& path = subpaths[name];
     if (!*top || !is_mount_of(**top, id)) continue;
-    has_dead = has_dead || (*top)->number != alive;
+    has_dead = has_dead || (*top)->number != staging.device || (!staging.has_bricks_down && is_stale(place, deadline));
     path = (*top)->root.substr(1, (*top)->root.rfind("//deleted") - 1);  // another file may have that name now
   }
   return has_dead ? subpaths : Subpaths();
@@ -65,7 +68,7 @@ Result<void> renew_container(const Staging& staging, const ClaimId& id, const st
                              const Deadline& deadline) {
   const std::string spare = folder + std::string(kSpareSuffix);
   if (auto removed = remove_spare(spare, deadline); !removed) return removed;  // a killed driver's
-  const auto subpaths = subpaths_to_renew(folder, staging.device, id);
+  const auto subpaths = subpaths_to_renew(folder, staging, id, deadline);
   if (!subpaths || subpaths->empty()) return subpaths.map([](const auto&) {});
   if (::mkdir(spare.c_str(), kContainerFolderMode) < 0) return fail_errno();
   for (const auto& [name, path] : *subpaths) {
