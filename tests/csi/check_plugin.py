@@ -64,6 +64,15 @@ def test_bad_flags_are_refused(site):
         expect(f"{flag}, which gave {done.stderr!r}", (done.returncode > 0, cause in done.stderr), (True, True))
 
 
+def test_a_folder_that_is_not_kubelets_is_refused(site):
+    wrong = site.work / "wrong"
+    done = subprocess.run([site.programs / "voldcsi", f"--endpoint=unix://{wrong}/csi.sock", f"--state_dir={wrong}",
+                           "--cgroup="], env={"VOLDCSI_POD_DIR": f"{wrong}/pods/1"}, capture_output=True, text=True,
+                          timeout=WAIT_S)
+    expect(f"the status, the advice in {done.stderr!r}, and whether the folder was made",
+           (done.returncode, "kubeletDir" in done.stderr, wrong.exists()), (1, True, False))
+
+
 def test_one_process_serves_a_whole_life_with_each_call_repeated(site):
     """As the conformance suite does: one socket, no deadlines, and the oldest access mode."""
     both = Plugin(site, "both", [], site.work / "both.sock", f"--state_dir={site.work}/both", "--cgroup=").start()

@@ -20,7 +20,8 @@ BAD = (("servers", ""), ("servers", "{a:/vol}"), ("servers", "{a:24108}"), ("ser
        ("volume", "vol/www"), ("secret", ""), ("secret", "5a" * 31), ("port", "http"), ("port", "65535"),
        ("secretName", "A_b"), ("kubeletDir", "kubelet"), ("kubeletDir", "/"), ("storageClass.name", ""),
        ("storageClass.reclaimPolicy", "Recycle"), ("storageClass.mountOptions", "ro"), ("image.tag", "1"),
-       ("resizerImage", ""))
+       ("resizerImage", ""), ("storageClass.default", "yes"), ("node.nodeSelector", "a"),
+       ("controller.tolerations", "a"), ("node.resources", "1Gi"), ("controller.sidecarResources", "1Gi"))
 
 
 def descriptor_in(program):
@@ -71,7 +72,8 @@ def check_values(stage):
     expect("the page names this image", f"voldfs-csi:{version}`" in (SOURCE / "docs" / PAGE).read_text(), True)
     others = {"kubeletDir": "/var/lib/k0s/kubelet/", "storageClass.mountOptions": "{noatime,connections=4}",
               "storageClass.reclaimPolicy": "Retain", "imagePullSecrets[0].name": "registry", "secretName": "123"}
-    for values in ({}, GOOD, GOOD | others):
+    older = {"node": "null", "controller": "null", "storageClass.default": "null"}  # as with --reuse-values
+    for values in ({}, GOOD, GOOD | others, GOOD | older):
         helm("lint", "--strict", CHART, *settings(values))
         kube.kubectl("create", "--dry-run=server", "--validate=strict", "--filename=-",
                      text=run("helm", "template", CHART, *settings(values)))

@@ -15,10 +15,27 @@ secretName: voldfs
 
 storageClass:
   name: voldfs
-  # With Delete, deleting a claim removes its files. With Retain they stay.
+  # Whether claims that name no class get this one.
+  default: false
+  # With Delete, deleting a claim removes its files. With Retain they stay. To change it later, delete the class first.
   reclaimPolicy: Delete
   # Those of mount.voldfs(8), except the ones that name files or directories.
   mountOptions: []
+
+# The pod that makes, expands and deletes claims. nodeSelector, tolerations and resources are as in a pod.
+controller:
+  nodeSelector: {}
+  tolerations: []
+  resources: {requests: {cpu: 10m, memory: 32Mi}}
+  # For each of csi-provisioner and csi-resizer.
+  sidecarResources: {requests: {cpu: 10m, memory: 32Mi}}
+
+# The pod on each node. Claims can be mounted only on the nodes where it runs.
+node:
+  nodeSelector: {}
+  tolerations: [{operator: Exists}]
+  # These do not cover the mounts' daemons, which run outside of the pod.
+  resources: {requests: {cpu: 10m, memory: 32Mi}}
 
 # kubelet's --root-dir. It must not be a symbolic link.
 kubeletDir: /var/lib/kubelet

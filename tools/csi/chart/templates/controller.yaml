@@ -11,6 +11,7 @@ spec:
       labels: {app.kubernetes.io/name: voldfs, app.kubernetes.io/component: controller}
     spec:
       {{- include "voldfs.pod" . | nindent 6 }}
+      {{- include "voldfs.placement" (list .Values "controller" list) | nindent 6 }}
       serviceAccountName: voldfs-controller
       priorityClassName: system-cluster-critical
       # All containers have one user, because only its owner can open the driver's socket.
@@ -26,7 +27,7 @@ spec:
           image: {{ include "voldfs.image" . }}
           args: [--services=controller, "--endpoint=unix:///csi/csi.sock"]
           {{- include "voldfs.unprivileged" . | nindent 10 }}
-          resources: {requests: {cpu: 10m, memory: 32Mi}}
+          {{- include "voldfs.resources" (list .Values "controller" "resources") | nindent 10 }}
           volumeMounts: [{name: socket, mountPath: /csi}]
         {{- range $name, $image := dict "provisioner" .Values.provisionerImage "resizer" .Values.resizerImage }}
         {{- include "voldfs.check" (list $image "\\S+" (printf "%sImage must be the name of an image." $name)) }}
@@ -40,6 +41,6 @@ spec:
             - --handle-volume-inuse-error=false
             {{- end }}
           {{- include "voldfs.unprivileged" . | nindent 10 }}
-          resources: {requests: {cpu: 10m, memory: 32Mi}}
+          {{- include "voldfs.resources" (list $.Values "controller" "sidecarResources") | nindent 10 }}
           volumeMounts: [{name: socket, mountPath: /csi}]
         {{- end }}

@@ -18,7 +18,7 @@ spec:
       hostPID: true
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
-      tolerations: [{operator: Exists}]
+      {{- include "voldfs.placement" (list .Values "node" (list (dict "operator" "Exists"))) | nindent 6 }}
       volumes:
         - {name: kubelet, hostPath: {path: {{ quote $kubelet }}, type: Directory}}
         - {name: cgroups, hostPath: {path: /sys/fs/cgroup, type: Directory}}
@@ -33,8 +33,20 @@ spec:
             - {{ printf "--registration=%s/plugins_registry/voldfs.sock" $kubelet | quote }}
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            # The plugin does not start unless this directory exists, which proves that kubeletDir is kubelet's.
+            - {name: VOLDCSI_POD_DIR, value: {{ printf "%s/pods/$(POD_UID)" $kubelet | quote }}}
           securityContext: {privileged: true}
-          resources: {requests: {cpu: 10m, memory: 32Mi}}
+          {{- include "voldfs.resources" (list .Values "node" "resources") | nindent 10 }}
+          # The plugin exits at once on a node that cannot work. Without this delay the pod would be ready for a moment,
+          # which can be enough for `helm install --wait`.
+          startupProbe:
+            exec: {command: [/usr/bin/voldcsi, --version]}
+            initialDelaySeconds: 2
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 30
+          terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: kubelet, mountPath: {{ quote $kubelet }}, mountPropagation: Bidirectional}
             - {name: cgroups, mountPath: /sys/fs/cgroup}
