@@ -7,12 +7,14 @@ import tempfile
 import time
 from pathlib import Path
 
+import check_backups
 import check_chart
 import check_claims
 import check_crash
 import check_plugin
 import check_servers
 import check_static
+import check_values
 import contain
 import images
 import kube
@@ -20,8 +22,9 @@ import sidecars
 from harness.checks import Failed, expect, run
 from stage import HOSTS, Stage, pids_of, step
 
-PARTS = {"claims": check_claims.claims, "static": check_static.static_volumes, "crash": check_crash.crash,
-         "servers": check_servers.servers, "plugin": check_plugin.plugin}
+PARTS = {"claims": check_claims.claims, "static": check_static.static_volumes, "values": check_values.values,
+         "crash": check_crash.crash, "backups": check_backups.backups, "servers": check_servers.servers,
+         "plugin": check_plugin.plugin}
 
 
 def finish(stage):
