@@ -1,12 +1,16 @@
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <sys/mount.h>
+#include <poll.h>
+#include <sys/fanotify.h>
 #include <sys/stat.h>
 
 #include <filesystem>
+#include <optional>
 #include <string>
+#include <thread>
 
+#include "brick/base/unique_fd.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
 #include "tests/mount/replicated_site.h"
@@ -14,6 +18,29 @@
 // A replica set whose disks are all full, or whose primary cannot read a file.
 namespace voldfs::test {
 namespace {
+
+// Makes each open of a file fail with EPERM, as a virus scanner would. See fanotify(7).
+class RefusedOpens {
+ public:
+  explicit RefusedOpens(const std::filesystem::path& file) {
+    EXPECT_EQ(fails(::fanotify_mark(group_.get(), FAN_MARK_ADD, FAN_OPEN_PERM, AT_FDCWD, file.c_str())), 0);
+  }
+
+ private:
+  void refuse(const std::stop_token& stop) const {
+    while (!stop.stop_requested()) {
+      pollfd ready{group_.get(), POLLIN, 0};
+      fanotify_event_metadata event{};
+      if (::poll(&ready, 1, 100) != 1 || ::read(group_.get(), &event, sizeof event) != sizeof event) continue;
+      const unique_fd opened(event.fd);
+      const fanotify_response response{event.fd, FAN_DENY};
+      EXPECT_EQ(::write(group_.get(), &response, sizeof response), ssize_t{sizeof response});
+    }
+  }
+
+  const unique_fd group_{::fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC, O_RDONLY | O_CLOEXEC)};
+  std::jthread scanner_{[this](const std::stop_token& stop) { refuse(stop); }};
+};
 
 class ReplicaDisksFaultSlow : public testing::Test {
  protected:
@@ -54,9 +81,7 @@ TEST_F(ReplicaDisksFaultSlow, PrimaryCannotReadAFile_OneOtherCopyStaysPromotable
   site_.inflict(Outage::kDiskLost, 1);
   site_.inflict(Outage::kKill, 2);
   site_.remount_disks();
-  // Heal cannot read through a mount point.
-  const std::filesystem::path bad = set().path(0) / "bad";
-  ASSERT_EQ(fails(::mount("/dev/null", bad.c_str(), nullptr, MS_BIND, nullptr)), 0);
+  std::optional<RefusedOpens> scanner(set().path(0) / "bad");  // The primary must not take this for damage.
   set().start_all();
   EXPECT_TRUE(eventually([&] { return has_heal_failed(0, 1) && has_heal_failed(0, 2); }));
   EXPECT_EQ(set().status(2)["condition"], "inexact");
@@ -68,7 +93,7 @@ TEST_F(ReplicaDisksFaultSlow, PrimaryCannotReadAFile_OneOtherCopyStaysPromotable
 
   // The half-healed one dies, and holds up nobody.
   set().kill(1);
-  ASSERT_EQ(fails(::umount2(bad.c_str(), MNT_DETACH)), 0);
+  scanner.reset();
   ASSERT_EQ(set().primary(), 0);
   site_.restore();
 }
