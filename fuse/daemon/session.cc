@@ -9,6 +9,7 @@
 #include <fstream>
 #include <new>
 
+#include "brick/base/clock.h"
 #include "brick/client/brick_client.h"
 #include "fuse/protocol/fuse_protocol.h"
 #include "fuse/ops/operations.h"
@@ -261,6 +262,7 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
     out.len += sizeof attributes;
   } else {
     out.error = -to_errno(found.error());
+    mount_.failed_calls.note(header.opcode, -out.error, boottime_ms());
     if (out.error == -ESTALE) mount_.second_looks.note(*mount_.volume, mount_.later, header.pid);
   }
   // Refused only when the kernel has given the request up.

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "brick/base/clock.h"
 #include "dht/files/open_file.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/ops/operations.h"
@@ -93,14 +94,14 @@ Result<void> admit_wait(Mount& mount) {
   return fail(ENOLCK);
 }
 
-Parked park(Request& request, bool& interrupted) {
+Parked park(Request& request, bool may_wait, bool& interrupted) {
   const Parked parked{request.mount(),
                       request.unique(),
                       request.volume().next_ticket(),
                       request.caller().pid,
                       std::make_shared<Parked::Handle>(nullptr, fuse_reply_none),
                       ReplyChannel::current()};
-  parked.handle->reset(request.park(parked.ticket, interrupted));
+  parked.handle->reset(request.park(parked.ticket, may_wait, interrupted));
   return parked;
 }
 
@@ -119,7 +120,7 @@ Result<void> take_lock(Request& request, const dht::OpenFilePtr& file, const dht
   const auto written = lock.type == wire::LockType::kUnlock ? volume.write_back(file, caller) : Result<void>();
   caller.interrupted = nullptr;  // the request's flag does not outlive its worker's turn
   bool interrupted = false;
-  const Parked parked = park(request, interrupted);
+  const Parked parked = park(request, waits, interrupted);
   const uint64_t ticket = parked.ticket;
   volume.lock(file, lock, wait, caller, ticket, [parked, file, lock, waits, written](int error) {
     if (waits) --parked.mount.lock_waits;
@@ -180,7 +181,7 @@ Result<void> in_snapshot::flock(Request& request, const Node& file, fuse_ino_t, 
   if (auto admitted = waits ? admit_wait(request.mount()) : Result<void>(); !admitted) return admitted;
   SnapshotLocks& locks = request.mount().snapshots->locks;
   bool interrupted = false;
-  const Parked parked = park(request, interrupted);
+  const Parked parked = park(request, waits, interrupted);
   locks.flock(file.inode_number(), info->fh, operation, parked.ticket, [parked, waits](int error) {
     if (waits) --parked.mount.lock_waits;
     parked.reply(error);

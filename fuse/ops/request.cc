@@ -31,8 +31,8 @@ void Request::release(FileHandle& handle, const dht::Caller& who) {
   volume().release(handle.file, who);
 }
 
-fuse_req_t Request::park(uint64_t ticket, bool& interrupted) {
-  interrupted = !mount_.interrupts.park(unique_, ticket, caller().pid);
+fuse_req_t Request::park(uint64_t ticket, bool may_wait, bool& interrupted) {
+  interrupted = !mount_.interrupts.park(unique_, ticket, caller().pid, may_wait);
   tsan::release(&mount_);
   return std::exchange(request_, nullptr);
 }

@@ -98,7 +98,7 @@ class Request {
   // Returns libfuse's request, for a reply by another thread, later, after Interrupts::end(unique()); this object is
   // done with it. `ticket`: what Interrupts::interrupt() returns for it from here on. `interrupted`: an INTERRUPT has
   // come before.
-  fuse_req_t park(uint64_t ticket, bool& interrupted);
+  fuse_req_t park(uint64_t ticket, bool may_wait, bool& interrupted);
   uint64_t unique() const { return unique_; }
   fuse_req_t handle() const { return request_; }
 

@@ -13,7 +13,7 @@ void Interrupts::begin(uint64_t unique, std::atomic<bool>& flag) {
   later_.see_to_thread();  // one who is parked may be the only one
 }
 
-bool Interrupts::park(uint64_t unique, uint64_t ticket, uint32_t thread) {
+bool Interrupts::park(uint64_t unique, uint64_t ticket, uint32_t thread, bool may_wait) {
   bool interrupted = false;
   {
     Shard& shard = this->shard(unique);
@@ -23,6 +23,7 @@ bool Interrupts::park(uint64_t unique, uint64_t ticket, uint32_t thread) {
     if (request == shard.requests.end()) return true;
     interrupted = request->flag->load();
     request->flag = nullptr, request->ticket = ticket, request->thread = thread;
+    request->may_wait = may_wait;
   }
   if (look_at_) look_later(look_every_);  // behind the mark: a look that is due already sees it, or this is a new one
   return !interrupted;
@@ -52,7 +53,7 @@ std::vector<uint64_t> Interrupts::unanswered() {
   for (Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
     for (const Request& request : shard.requests)
-      if (request.flag) uniques.push_back(request.unique);
+      if (!request.may_wait) uniques.push_back(request.unique);
   }
   return uniques;
 }

@@ -24,12 +24,13 @@ class Interrupts {
   // already; until park() or end().
   void begin(uint64_t unique, std::atomic<bool>& flag);
   // From here on interrupt() returns `ticket` (not 0) for the request. False: an INTERRUPT has come before.
-  bool park(uint64_t unique, uint64_t ticket, uint32_t thread);
+  // `may_wait`: it may wait for another process's lock, for any time.
+  bool park(uint64_t unique, uint64_t ticket, uint32_t thread, bool may_wait = true);
   // Call before the request is answered.
   void end(uint64_t unique);
   // Call when an INTERRUPT of the request has come. Returns the ticket of a parked one; otherwise 0.
   uint64_t interrupt(uint64_t unique);
-  // Returns the requests between begin() and end() that are not parked.
+  // Returns the requests between begin() and end(), except those that may be waiting for a lock.
   std::vector<uint64_t> unanswered();
 
   // Has `look` called for all parked requests, again and again, until stop(). For the kernel tells of a request's first
@@ -47,6 +48,7 @@ class Interrupts {
     std::atomic<bool>* flag;  // null: parked
     uint64_t ticket;
     uint32_t thread;  // whose request is parked
+    bool may_wait = false;
   };
   struct Shard {
     std::mutex mutex;

@@ -103,7 +103,7 @@ Json broken_mount_finding(const BrokenMount& mount) {
   return finding("error", "mounts",
                  subject + " has calls that hang or fail, and no brick has taken its report of that.",
                  "Read its log in /var/log/voldfs. Check that its volume is started, that it has the volume's secret, "
-                 "and that it reaches the bricks.");
+                 "and that it reaches the bricks. Bricks before release 0.5.0 take no reports.");
 }
 
 }  // namespace

@@ -9,12 +9,13 @@
 namespace voldfs::fuse {
 namespace {
 
-TEST(FailedCalls, Error_OfTheCaller_IsNotCounted) {
+TEST(FailedCalls, Error_OfTheCallerOrOfReadAhead_IsNotCounted) {
   FailedCalls calls;
   for (const int error : {0, ENOENT, EACCES, EPERM, EDQUOT, EEXIST, EROFS, EINTR, EAGAIN, ESTALE, EFBIG})
     calls.note(protocol::kOpWrite, error, 1);
   calls.note(protocol::kOpFallocate, ENOSPC, 1);
   calls.note(protocol::kOpSetxattr, ENOSPC, 1);
+  calls.note(protocol::kOpRead, EHOSTDOWN, 1);
   EXPECT_EQ(calls.total(), 0U);
   EXPECT_EQ(calls.current(1).count, 0U);
 }

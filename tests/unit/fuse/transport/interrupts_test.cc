@@ -42,6 +42,16 @@ TEST(InterruptsTest, Parked_ItsTicketIsTold_UntilItIsAnswered) {
   EXPECT_EQ(interrupts.interrupt(4), 0u);
 }
 
+TEST(InterruptsTest, Unanswered_AreAllButTheWaitsForLocks) {
+  Interrupts interrupts;
+  std::atomic<bool> flag = false;
+  for (const uint64_t unique : {2, 4, 6, 8}) interrupts.begin(unique, flag);
+  interrupts.park(4, 7, 1, /*may_wait=*/false);
+  interrupts.park(6, 8, 1, /*may_wait=*/true);
+  interrupts.end(8);
+  EXPECT_EQ(interrupts.unanswered(), (std::vector<uint64_t>{2, 4}));
+}
+
 TEST(InterruptsTest, ParkedWhereNoThreadCanBeHad_IsLookedAfterWithTheNextRequest) {
   std::promise<void> looked;
   std::atomic<int> looks = 0;
