@@ -202,8 +202,8 @@ void MgmtNodes::create_volume(const std::string& name) {
 }
 
 void MgmtNodes::take_brick_away(const fs::path& brick, const fs::path& to) {
-  EXPECT_TRUE(lift_write_protection(brick));
-  fs::rename(brick, to);
+  // A running brick protects itself again when it gets a new map.
+  EXPECT_TRUE(eventually([&] { return lift_write_protection(brick) && ::rename(brick.c_str(), to.c_str()) == 0; }));
 }
 
 bool MgmtNodes::all_see(const std::string& volumes) const {
