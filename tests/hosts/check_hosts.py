@@ -56,11 +56,10 @@ def xfs_bricks(work: Path, count: int) -> list[Path]:
     return [work / f"xfs/b{number}" for number in range(count)]
 
 
-def write_run(file: int, offset: int, syncs: bool = True) -> None:
+def write_run(file: int, offset: int) -> None:
     for mib in range(RUN_MIB):
         os.pwrite(file, DATA, offset + mib * MIB)
-    if syncs:
-        os.fsync(file)
+    os.fsync(file)
 
 
 def expect_allocated(bricks: list[Path], name: str, mib: int) -> None:
@@ -88,6 +87,12 @@ def expect_thin_files(site: Site) -> None:
         expect(f"the data before the {name}", os.pread(file, RUN_MIB * MIB, 0) == DATA * RUN_MIB, True)
         os.close(file)
         expect_allocated(site.bricks, f"thin/{name}", RUN_MIB)
+    file = os.open(top / "once-allocated", os.O_RDWR | os.O_CREAT)
+    os.posix_fallocate(file, 0, 1)
+    write_run(file, 0)
+    os.ftruncate(file, STRIDE_MIB * MIB)
+    os.close(file)
+    expect_allocated(site.bricks, "thin/once-allocated", RUN_MIB)
     site.expect_exact("thin")
     os.close(source)
 
@@ -99,11 +104,8 @@ def expect_reservation_stays(site: Site) -> None:
     file = os.open(site.root / "reserved", os.O_RDWR)
     write_run(file, 0)
     os.ftruncate(file, STRIDE_MIB * MIB)
-    expect_allocated(site.bricks, "reserved", reserved_mib)
-    write_run(file, STRIDE_MIB * MIB, syncs=False)
-    os.ftruncate(file, 2 * STRIDE_MIB * MIB)
     os.close(file)
-    expect_allocated(site.bricks, "reserved", reserved_mib + RUN_MIB)
+    expect_allocated(site.bricks, "reserved", reserved_mib)
 
 
 def xfs(work: Path, build: Build) -> None:

@@ -15,6 +15,7 @@
 #include "brick/store/disk/holes.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/small_file.h"
+#include "brick/store/tables/counted_inode.h"
 
 namespace voldfs::store {
 namespace {
@@ -27,17 +28,13 @@ Result<void> punch_gap(int fd, uint64_t begin, uint64_t end) {
   return punched == 0 ? Result<void>() : fail_errno();
 }
 
-// Speculative blocks are a delayed allocation until the file is written back. After that they look like reserved ones.
-Result<void> punch_around_reservations(int fd, uint64_t begin, uint64_t end) {
-  ExtentReader extents(fd);
-  while (begin < end) {
-    const auto extent = extents.at(begin, end);
-    if (!extent) return fail(extent.error());
-    if (extent->kind == Extent::Kind::kHole)
-      if (auto punched = punch_gap(fd, extent->begin, extent->end); !punched) return punched;
-    begin = extent->end;
-  }
-  return {};
+// Once a file is written back, speculative blocks look like those that fallocate(2) has reserved beyond its end. Under
+// a limit on bytes, such a reservation is refused, so it is not protected there either.
+Result<bool> may_have_reservation(const QuotaLedger& ledger, int fd) {
+  fsxattr attributes{};
+  if (::ioctl(fd, FS_IOC_FSGETXATTR, &attributes) != 0) return fail_errno();
+  if ((attributes.fsx_xflags & FS_XFLAG_PREALLOC) == 0) return false;  // XFS sets it at a file's first fallocate(2).
+  return read_quota_label(fd).map([&](uint32_t label) { return ledger.space(label).blocks == 0; });
 }
 
 // The whole blocks between the file's end and `offset`. It is empty on other file systems than XFS.
@@ -54,17 +51,15 @@ Result<Extent> gap_on_xfs(int fd, uint64_t offset) {
 }
 
 // REQUIRES: the file's write lock is held alone.
-Result<void> free_speculative_blocks(int fd, uint64_t offset) {
+Result<void> free_speculative_blocks(const QuotaLedger& ledger, int fd, uint64_t offset) {
   const auto gap = gap_on_xfs(fd, offset);
   if (!gap || gap->end == 0) return gap.map([](const Extent&) {});
   const RootScope scope;
   const unique_fd writable(::open(MagicLink(fd).c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC));
-  fsxattr attributes{};
-  if (!writable || ::ioctl(writable.get(), FS_IOC_FSGETXATTR, &attributes) != 0) return fail_errno();
-  // XFS sets this flag at a file's first fallocate(2).
-  return (attributes.fsx_xflags & FS_XFLAG_PREALLOC) != 0
-             ? punch_around_reservations(writable.get(), gap->begin, gap->end)
-             : punch_gap(writable.get(), gap->begin, gap->end);
+  if (!writable) return fail_errno();
+  return may_have_reservation(ledger, writable.get()).and_then([&](bool is_spared) {
+    return is_spared ? Result<void>() : punch_gap(writable.get(), gap->begin, gap->end);
+  });
 }
 
 }  // namespace
@@ -76,7 +71,7 @@ HoleGuard::HoleGuard(QuotaLedger& ledger, const Object& file, uint64_t offset) {
     return;
   }
   alone_ = std::unique_lock(ledger.write_lock(file.id()));
-  const auto freed = free_speculative_blocks(file.fd(), offset);
+  const auto freed = free_speculative_blocks(ledger, file.fd(), offset);
   // An immutable or running file, or a full disk, is no fault of the brick.
   if (freed || freed.error().code == EPERM || freed.error().code == ETXTBSY || is_full(freed.error())) return;
   spdlog::warn("speculative_blocks_not_freed file={} error={}", file.id().hex(), freed.error().code);

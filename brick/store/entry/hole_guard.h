@@ -13,9 +13,9 @@ namespace voldfs::store {
 // stay in the file for good, and a quota would count them as data.
 //
 // A HoleGuard encloses every write, truncation and allocation by a client. If quotas are on and the change makes a hole
-// on XFS, it frees those blocks, and keeps the file's other changes out until its end. It spares the blocks that
-// fallocate(2) may have reserved. If it fails, the hole counts, and the change can go on. One thread, which holds no
-// lock of the store yet.
+// on XFS, it frees those blocks, and keeps the file's other changes out until its end. Outside of limits on bytes, it
+// spares a file that may have a reservation. If it fails, the hole counts, and the change can go on. One thread, which
+// holds no lock of the store yet.
 class [[nodiscard]] HoleGuard {
  public:
   // `offset`: where the change begins, or the new size. With 0 nothing is freed. That is for an append, and for a file
