@@ -7,7 +7,9 @@ import host
 from check_crashes import bind_subpath, never_bare
 from claim import DELETE, EXPAND, PUBLISH, SHORT_S, STAGE, UNPUBLISH, VALIDATE, Claim, capability
 from harness.checks import eventually, expect, run
+from harness.mounts import kernel_version
 
+MOUNTS_BENEATH_FROM = (6, 5)
 READER = {"volume_capability": capability("MULTI_NODE_READER_ONLY")}
 
 
@@ -54,8 +56,9 @@ def test_a_new_pod_gets_the_new_directory_and_an_old_one_keeps_its_files(site):
             expect("what a restarted container gets", seen_by(claim, "old"), ["new"])
             log.write(b"written")
             os.fsync(log.fileno())
+            await_daemons(claim, 2)
         expect("the open file", (site.root / path.replace(top, f"{top}.old") / "log").read_text(), "written")
-        await_daemons(claim, 2)
+        await_daemons(claim, 1 if kernel_version() >= MOUNTS_BENEATH_FROM else 2)
         claim.call(UNPUBLISH, "old")
         await_daemons(claim, 1)
 
@@ -175,4 +178,7 @@ def test_a_new_pod_starts_while_the_secrets_only_server_is_dead(site):
     claim = Claim(site, volume_id="vol/alone", secrets=secrets).mount()
     with site.without(site.servers[2:]):
         claim.retry(PUBLISH, "b", timeout=10 * SHORT_S)
-        expect("the file", seen_by(claim, "b"), ["kept"])
+        second = Claim(site, volume_id="vol/alone#2", secrets=secrets)
+        for method in (STAGE, PUBLISH):
+            second.retry(method, timeout=10 * SHORT_S)
+        expect("the file", seen_by(claim, "b") + seen_by(second), ["kept"] * 2)

@@ -17,6 +17,7 @@ namespace voldfs::csi {
 namespace {
 
 constexpr mode_t kTargetMode = 0750;
+constexpr unsigned kMoveMountBeneath = 0x200;  // MOVE_MOUNT_BENEATH, since Linux 6.5
 
 // As the kernel writes a source into mountinfo (fs/proc_namespace.c, mangle). Ids have no control characters.
 std::string mangled(const std::string& text) {
@@ -50,6 +51,26 @@ int open_staged(const Staging& staging, int flags) {
   if (makedev(found.stx_dev_major, found.stx_dev_minor) == staging.device) return root;
   errno = ENOTCONN;
   return -1;
+}
+
+// `placement` has flags of move_mount(2).
+Result<void> attach_bind(const Staging& from, const std::string& path, const std::string& target, unsigned long flags,
+                         unsigned placement, const Deadline& deadline) {
+  mount_attr attributes = attributes_for(flags);
+  return run_in_child(deadline, [&] {
+    int source = open_staged(from, O_PATH);
+    const open_how how{.flags = O_PATH, .mode = 0, .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
+    if (source >= 0 && !path.empty())
+      source = static_cast<int>(::syscall(SYS_openat2, source, path.c_str(), &how, sizeof how));
+    struct statx found {};
+    if (source < 0 || ::statx(source, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &found) < 0) return errno;
+    const int made =
+        S_ISDIR(found.stx_mode) ? ::mkdir(target.c_str(), kTargetMode) : ::mknod(target.c_str(), S_IFREG | S_IRUSR, 0);
+    if (made < 0 && errno != EEXIST) return errno;
+    const int tree = ::open_tree(source, "", AT_EMPTY_PATH | OPEN_TREE_CLONE);
+    if (tree < 0 || ::mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) < 0) return errno;
+    return ::move_mount(tree, "", AT_FDCWD, target.c_str(), MOVE_MOUNT_F_EMPTY_PATH | placement) < 0 ? errno : 0;
+  });
 }
 
 }  // namespace
@@ -96,21 +117,14 @@ Result<uint64_t> root_inode(const Staging& staging, const Deadline& deadline) {
 
 Result<void> bind_mount(const Staging& from, const std::string& path, const std::string& target, unsigned long flags,
                         const Deadline& deadline) {
-  mount_attr attributes = attributes_for(flags);
-  return run_in_child(deadline, [&] {
-    int source = open_staged(from, O_PATH);
-    const open_how how{.flags = O_PATH, .mode = 0, .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
-    if (source >= 0 && !path.empty())
-      source = static_cast<int>(::syscall(SYS_openat2, source, path.c_str(), &how, sizeof how));
-    struct statx found {};
-    if (source < 0 || ::statx(source, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &found) < 0) return errno;
-    const int made =
-        S_ISDIR(found.stx_mode) ? ::mkdir(target.c_str(), kTargetMode) : ::mknod(target.c_str(), S_IFREG | S_IRUSR, 0);
-    if (made < 0 && errno != EEXIST) return errno;
-    const int tree = ::open_tree(source, "", AT_EMPTY_PATH | OPEN_TREE_CLONE);
-    if (tree < 0 || ::mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) < 0) return errno;
-    return ::move_mount(tree, "", AT_FDCWD, target.c_str(), MOVE_MOUNT_F_EMPTY_PATH) < 0 ? errno : 0;
-  });
+  return attach_bind(from, path, target, flags, 0, deadline);
+}
+
+Result<void> replace_mount(const Staging& from, const std::string& target, unsigned long flags,
+                           const Deadline& deadline) {
+  const auto beneath = attach_bind(from, "", target, flags, kMoveMountBeneath, deadline);
+  if (beneath == fail(EINVAL)) return bind_mount(from, "", target, flags, deadline);
+  return beneath.and_then([&] { return unmount_top(target, deadline); });
 }
 
 // Detached, because a process of the host that has strayed into it must not hold up the pod's end.

@@ -43,6 +43,11 @@ Result<uint64_t> root_inode(const Staging& staging, const Deadline& deadline);
 Result<void> bind_mount(const Staging& from, const std::string& path, const std::string& target, unsigned long flags,
                         const Deadline& deadline);
 
+// Puts a bind of the staged claim in the place of the topmost mount on `target`, which is never bare meanwhile.
+// Containers keep their copies of the old mount. Before Linux 6.5 this can only cover the old mount.
+Result<void> replace_mount(const Staging& from, const std::string& target, unsigned long flags,
+                           const Deadline& deadline);
+
 // Detaches the topmost mount.
 Result<void> unmount_top(const std::string& directory, const Deadline& deadline);
 // Detaches the claim's mounts from the top of the directory, layer by layer. False: another's mount is on top.

@@ -186,8 +186,10 @@ Answer<void> StagedClaim::renew_target(const MountRequest& request, const MountE
   if (auto renewed = renew_subpaths(*staging, id_, target.directory, flags, deadline_); !renewed)
     return refuse(failure("renew the pod's subpaths", renewed.error()));
   if (target.number == staging->device) return {};
-  if (auto bound = bind_mount(*staging, "", request.target, flags, deadline_); !bound)
-    return refuse(failure("mount on " + quote_for_message(request.target), bound.error()));
+  // A covered mount would keep a retired daemon running until the pod ends.
+  const auto bound = ask_daemon(request.target, deadline_) ? replace_mount(*staging, request.target, flags, deadline_)
+                                                           : bind_mount(*staging, "", request.target, flags, deadline_);
+  if (!bound) return refuse(failure("mount on " + quote_for_message(request.target), bound.error()));
   spdlog::info("target_renewed claim={} target={}", quote_for_message(id_.text()), quote_for_message(request.target));
   return {};
 }
@@ -288,7 +290,7 @@ Answer<void> StagedClaim::begin_record(const std::string& staging, const Access&
   record_ = ClaimRecord{id_.text(), this_boot(), "", 0, staging, access.options, access.flags, {}};
   // This is decided once, so that a pod never moves between "www#2" and "www" when one of them is made or removed.
   if (id_.without_suffix()) {
-    const auto session = VolumeSession::open(credentials, deadline_.at_most_ms(kLookUpMs));
+    const auto session = open_volume_of(id_, credentials, node_.daemon.maps, deadline_.at_most_ms(kLookUpMs));
     const auto found = session ? (*session)->resolve(id_) : refuse(session.error());
     if (!found) return refuse(found.error());
     if (found->path != id_.path) record_->path = found->path;
