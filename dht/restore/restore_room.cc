@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <functional>
 
 #include "dht/restore/room_estimate.h"
@@ -16,12 +17,14 @@ constexpr int64_t kMibBytes = int64_t{1} << 20;
 // A brick refuses a user's change that needs a record with less than this (brick/server/ops/keeping_rules.cc).
 constexpr DiskRoom kRecordFloor{kMibBytes, 64};
 constexpr DiskRoom kRoomOfOneStep{4 * kDiskBlockBytes, 4};  // that is freed again
+constexpr int64_t kFirstFolders = 16;
 
 // A file system, which bricks may share.
 struct RestoreDisk {
   SubvolumeId brick = 0;
   wire::StatfsReply space{};
   bool takes_files = false;
+  bool is_one_of_several = false;
   BrickNeeds needs{};
 
   void add(const BrickNeeds& more) {
@@ -50,7 +53,13 @@ struct RestoreDisk {
     const DiskRoom above = above_floor(needs.has_data);
     return {std::max<int64_t>(above.bytes, 0), std::max<int64_t>(above.inodes, 0)};
   }
-  DiskRoom needed() const { return needs.room + kRoomOfOneStep + DiskRoom{needs.transient_bytes, 0}; }
+  // Hashing decides which of several bricks gets a name, a stub or a directory's copy, and the estimate has only the
+  // mean of that. This adds about three standard deviations, and the folders that a brick may get for the first time.
+  DiskRoom margin() const {
+    if (!is_one_of_several || needs.room.inodes <= 0) return {};
+    return kRoomOfInode * (kFirstFolders + 3 * std::lround(std::sqrt(needs.room.inodes)));
+  }
+  DiskRoom needed() const { return needs.room + margin() + kRoomOfOneStep + DiskRoom{needs.transient_bytes, 0}; }
   int64_t bytes_for_copies() const { return takes_files ? above_floor(/*for_data=*/true).bytes - needed().bytes : 0; }
 };
 
@@ -61,6 +70,7 @@ Explained<std::map<Id, RestoreDisk>> disks_with(const RestoreJob& job, RestoreNe
     if (!space) return job.no_answer_from(brick, space.error());
     RestoreDisk& disk = disks.try_emplace(space->file_system, RestoreDisk{brick, *space}).first->second;
     disk.takes_files = disk.takes_files || !job.is_leaving(brick);
+    disk.is_one_of_several = job.pair.newer.bricks().size() > 1;
     disk.add(needs.bricks[brick]);
   }
   return disks;

@@ -13,6 +13,7 @@ using Ranges = std::vector<wire::Range>;
 // A directory, or the record of an inode's state, which is too long to lie within a symbolic link's inode.
 constexpr DiskRoom kRoomWithBlock = {kRoomOfInode.bytes + kDiskBlockBytes, 1};
 constexpr DiskRoom kRoomOfEntry{128, 0};
+constexpr SubvolumeId kUnknownBrick = 0;
 // After this many bytes in a row, a brick copies old data ahead of the writer, up to the end of the span.
 constexpr uint64_t kSequentialBytes = 8 * kComparedBytes, kCopiedAheadBytes = 64 * kComparedBytes;
 
@@ -88,6 +89,13 @@ class NeedsEstimate {
     }
   }
 
+  // The brick that a name of the live tree hashes to. It is unknown if the restore has not read the name's directory.
+  std::optional<SubvolumeId> authority_of(const TreeName& name) const {
+    const SnapshotObject* dir = newer_.find(name.dir);
+    const Layout* layout = dir != nullptr ? map_->layout(dir->record.epoch) : nullptr;
+    return layout != nullptr ? std::optional(layout->place(dir->id(), name.name)) : std::nullopt;
+  }
+
   Result<void> add_removal(const TreeName& name, bool is_first_name) {
     const SnapshotObject& object = newer_.at(name);
     BrickNeeds& needs = needs_.bricks[object.brick];
@@ -103,6 +111,10 @@ class NeedsEstimate {
     }
     add_bucket(object.brick, object.id());
     needs.room += kRoomOfInode;
+    if (const auto authority = authority_of(name); authority && *authority != object.brick && !object.is_directory()) {
+      add_bucket(*authority, object.id());
+      needs_.bricks[*authority].room += kRoomOfInode;  // the record of its stub
+    }
     if (object.is_directory()) {
       add_changed_directory(object.id());
     } else if (is_first_name && (lives_on || object.attr.nlink > 1)) {
@@ -207,10 +219,15 @@ class NeedsEstimate {
     if (place) add_changed_directory(place->dir);
     shared_ += kRoomOfEntry;
     const auto targets = static_cast<int64_t>(bricks_.size());
+    const auto revivable = job_.files.revivable.find(object.id());
+    SubvolumeId holder = revivable != job_.files.revivable.end() ? revivable->second.brick : kUnknownBrick;
     if (const auto twin = match_.twins.find(object.id()); twin != match_.twins.end()) {
       if (!object.is_directory()) {
+        const SnapshotObject& live =
+            newer_.find(twin->second) ? newer_.at(twin->second) : job_.trees.outside.at(twin->second);
         shared_ += kRoomOfInode;  // the record of a link or of a rename
-        add_state(newer_.find(twin->second) ? newer_.at(twin->second) : job_.trees.outside.at(twin->second));
+        add_state(live);
+        holder = live.brick;
       }
     } else if (object.is_directory()) {
       // Its home and its backup have a copy, and so has each brick with a name below it. The index has an entry.
@@ -223,15 +240,19 @@ class NeedsEstimate {
       return;
     }
     // A file stays on its brick. Unless its name hashes to that one, the name needs a stub.
-    const SnapshotObject* dir = place ? newer_.find(place->dir) : nullptr;
-    const Layout* layout = dir != nullptr ? map_->layout(dir->record.epoch) : nullptr;
-    const auto revivable = job_.files.revivable.find(object.id());
-    if (layout == nullptr || revivable == job_.files.revivable.end()) {
-      ++names_by_chance_;
-    } else if (const SubvolumeId authority = layout->place(dir->id(), name.name);
-               authority != revivable->second.brick) {
-      needs_.bricks[authority].room += kRoomOfInode + attributes_;
+    const auto authority = place ? authority_of(*place) : std::nullopt;
+    if (!authority || holder == kUnknownBrick) ++names_by_chance_[holder];
+    else if (*authority != holder) needs_.bricks[*authority].room += kRoomOfInode + attributes_;
+  }
+
+  // How many of the names that chance places would need a stub on this brick, which gets `part` of all new files.
+  int64_t names_of_files_elsewhere(SubvolumeId brick, double part) const {
+    int64_t names = 0;
+    for (const auto& [holder, count] : names_by_chance_) {
+      if (holder == kUnknownBrick) names += static_cast<int64_t>(static_cast<double>(count) * (1 - part));
+      else if (holder != brick) names += count;
     }
+    return names;
   }
 
   // Hashing spreads the new names by the bricks' weights, though not quite evenly.
@@ -243,7 +264,7 @@ class NeedsEstimate {
     for (const Target& target : targets) {
       if (target.weight == 0 || match_.missing.empty()) continue;
       const double part = target.weight / weights, share = std::min(1.0, part * kImbalance);
-      const auto stubs = static_cast<int64_t>(static_cast<double>(names_by_chance_) * (1 - part));
+      const int64_t stubs = names_of_files_elsewhere(target.ordinal, part);
       const DiskRoom all = shared_ + (kRoomOfInode + attributes_) * stubs;
       const auto share_of = [&](int64_t amount) { return static_cast<int64_t>(static_cast<double>(amount) * share); };
       BrickNeeds& needs = needs_.bricks[target.ordinal];
@@ -264,8 +285,8 @@ class NeedsEstimate {
   const DiskRoom attributes_ = room_of_attributes();
 
   RestoreNeeds needs_;
-  DiskRoom shared_;              // on bricks that are not known yet
-  int64_t names_by_chance_ = 0;  // that may need a stub
+  DiskRoom shared_;                                 // on bricks that are not known yet
+  std::map<SubvolumeId, int64_t> names_by_chance_;  // that may need a stub, by the brick that holds their file
   bool makes_files_ = false, makes_directories_ = false;
   std::unordered_set<Id> directories_, states_;
   std::set<std::pair<SubvolumeId, uint8_t>> buckets_;

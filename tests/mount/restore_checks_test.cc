@@ -263,6 +263,28 @@ TEST(RestoreCases, RemovedTree_WhoseStubsDoNotFit_IsRefused) {
   EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
 }
 
+// The files come back on the old brick, so half of them need a stub on the new one. The first restore that is not
+// refused has the least room to spare.
+TEST(RestoreCases, RemovedTree_AfterABrickWithFewInodesWasAdded_IsRefusedOrComplete) {
+  RestoreSite site({.bricks = 1, .disk_mib = 32});
+  site.run("mkdir d; cd d; touch $(seq 600)");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.run("rm -rf d");
+  site.servers.grow();
+  site.servers.await_rebalance();
+  const Manifest before = manifest_of(site.root);
+  site.servers.run_at(
+      {.brick = 1}, "mkdir $d/.voldfs/ballast; cd $d/.voldfs/ballast; seq $(($(stat -f -c %d .) - 200)) | xargs touch");
+  for (int freed = 0; freed < 400; freed += 25) {
+    const auto restored = site.try_restore(snapshot);
+    if (restored) break;
+    ASSERT_EQ(mismatches(manifest_of(site.root), before), "") << freed << ": " << restored.error();
+    site.servers.run_at({.brick = 1}, fmt::format("cd $d/.voldfs/ballast; rm $(seq {} {})", freed + 1, freed + 25));
+  }
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
 TEST(RestoreCases, RemovedTree_WhoseDirectoriesDoNotFit_IsRefused) {
   RestoreSite site({.bricks = 1, .disk_mib = 32});
   site.run("mkdir d; cd d; mkdir $(seq 200)");
