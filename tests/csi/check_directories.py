@@ -63,6 +63,43 @@ def test_a_new_pod_gets_the_new_directory_and_an_old_one_keeps_its_files(site):
         await_daemons(claim, 1)
 
 
+def test_a_new_directory_gets_the_group_of_a_restarted_pod(site):
+    directory = make(site, "grouped", "old")
+    claim = Claim(site, volume_id="vol/grouped", volume_capability=capability(volume_mount_group="2000")).mount()
+    os.chown(directory, -1, 3000)
+    claim.crash()
+    claim.call(PUBLISH)
+    expect("the group of the same directory after a crash", claim.target().stat().st_gid, 3000)
+    directory.rename(site.root / "grouped.old")
+    make(site, "grouped", "new")
+    claim.call(PUBLISH)
+    found = claim.target().stat()
+    expect("the new directory", (seen_by(claim), found.st_gid, found.st_mode & 0o2070), (["new"], 2000, 0o2070))
+
+
+def test_a_restarted_pod_gets_a_volume_that_was_made_again(site):
+    claim = Claim(site, volume_id="again/", secrets=site.add_plain_volume("again")).mount()
+    host.write_synced(claim.target() / "file", b"old")
+    for verb in ("stop", "delete"):
+        site.volume(verb, "again")
+    eventually(lambda: expect("whether it is abnormal", claim.is_abnormal(), True))
+    claim.fields["secrets"] = site.add_plain_volume("again", "-second")
+    claim.call(PUBLISH)
+    expect("the files of the new volume", os.listdir(claim.target()), [])
+
+
+def test_a_snapshot_is_replaced_before_its_first_pod(site):
+    make(site, "daily", "first")
+    snapshot(site, "create", "daily", "vol", "no-timestamp")
+    claim = Claim(site, volume_id="vol@daily/daily", **READER)
+    claim.call(STAGE)
+    make(site, "daily", "second")
+    snapshot(site, "delete", "daily")
+    snapshot(site, "create", "daily", "vol", "no-timestamp")
+    claim.call(PUBLISH)
+    expect("the file", seen_by(claim), ["second"])
+
+
 def test_a_crash_is_noticed_while_the_old_daemon_runs(site):
     directory = make(site, "twice", "old")
     claim = Claim(site, volume_id="vol/twice").mount("old")

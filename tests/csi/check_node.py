@@ -2,6 +2,7 @@
 
 import functools
 import os
+import shutil
 import stat
 
 import host
@@ -92,6 +93,24 @@ def test_a_writer_can_write_where_a_reader_has_staged(site):
             file = claim.target(pod) / "file"
             expect(f"a read and a write by {pod}", (file.read_text(), host.error_of(file.write_text, "")),
                    ("written", "EROFS"))
+
+
+def test_a_restarted_writer_can_write_where_a_reader_has_staged(site):
+    """The record says `ro` if the plugin has lost its folder and the reader calls first, or if 0.4.0 has written it."""
+    reader = capability(mount_flags=["ro"])
+    for changed_options in (capability(), reader):
+        claim = Claim(site, volume_capability=reader).create().mount("reader")
+        claim.call(PUBLISH, "writer", volume_capability=capability())
+        shutil.rmtree(site.state / "claims")
+        claim.call(PUBLISH, "reader")
+        claim.call(PUBLISH, "writer", volume_capability=capability())
+        host.kill(*host.daemons(claim.staging))
+        eventually(lambda: expect("the writer's mount", claim.states("writer"), ["dead"]))
+        claim.retry(PUBLISH, "writer", volume_capability=changed_options)
+        claim.call(PUBLISH, "reader")
+        expect("a write by each pod",
+               [host.error_of((claim.target(pod) / "new").touch) for pod in ("writer", "reader")], ["ok", "EROFS"])
+        claim.unmount()
 
 
 def test_mount_options(site):

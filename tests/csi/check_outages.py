@@ -80,6 +80,17 @@ def test_bricks_that_are_down_block_no_call(site):
     eventually(lambda: expect("whether it is abnormal", used.is_abnormal(), False))
 
 
+def test_pending_pods_do_not_hold_the_claims_lock_in_turn(site):
+    claim = Claim(site).create().mount()
+    with site.without(site.servers):
+        eventually(lambda: expect("whether it is abnormal", claim.is_abnormal(), True))
+        claim.expect(PUBLISH, "UNAVAILABLE", pod="first", timeout=SHORT_S)
+        # If each looked the directory up, the later ones would give up with ABORTED while they wait for the lock.
+        at_once(*(functools.partial(claim.expect, PUBLISH, "UNAVAILABLE", pod=f"next-{number}", timeout=10 * SHORT_S)
+                  for number in range(8)))
+    claim.retry(PUBLISH, "first")
+
+
 def test_one_of_two_plain_bricks_is_down(site):
     """Either brick may hold a claim. Delete may succeed only if the one that is down has nothing of it."""
     secrets = site.add_plain_volume("plain")

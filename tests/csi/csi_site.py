@@ -105,9 +105,9 @@ class Site:
         self.known_secrets.add(secret)
         return {"source": f"{','.join(server.address for server in self.servers)}:/{volume}", "secret": secret}
 
-    def add_plain_volume(self, name):
+    def add_plain_volume(self, name, brick_suffix=""):
         """Returns the secrets of a new volume with a brick on each of the last two servers."""
-        bricks = [f"{server.address}:{self.work}/{name}-{server.name}" for server in self.servers[1:]]
+        bricks = [f"{server.address}:{self.work}/{name}-{server.name}{brick_suffix}" for server in self.servers[1:]]
         self.volume("create", name, *bricks, "force")
         self.volume("start", name)
         self.await_online(name)

@@ -10,7 +10,8 @@
 
 namespace voldfs::csi {
 
-// VOLUME[@SNAPSHOT]/PATH, which CSI calls a volume's id. PersistentVolumes store it, so its meaning never changes.
+// VOLUME[@SNAPSHOT]/PATH, which CSI calls a volume's id. PersistentVolumes store it, so an id that has named a
+// directory in one release must name that directory in all later ones.
 struct ClaimId {
   // INVALID_ARGUMENT: it is empty or malformed. NOT_FOUND: it has no slash, and so is nothing of this driver's.
   static Answer<ClaimId> parse(const std::string& text);

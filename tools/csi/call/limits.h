@@ -31,12 +31,13 @@ inline constexpr int64_t kRemovalCheckMsPerLevel = 5;  // each costs a lookup
 inline constexpr size_t kRemovalBatchMax = 1024;       // names that are listed, and then removed
 
 // Mounts
-inline constexpr int64_t kProbeMs = 5'000;       // for a daemon's answer
-inline constexpr int64_t kSweepMs = 2'000;       // between two searches for dead daemons
-inline constexpr int64_t kStaleProbeMs = 1'000;  // for a mount to tell whether its root still exists
-inline constexpr int kSweepsPerStaleProbe = 5;   // such a probe costs a process for each claim
-inline constexpr int64_t kLookUpMs = 15'000;     // for the lookup of a new pod's directory; longer than a failover
-inline constexpr int64_t kMapSearchMs = 2'000;   // for the servers' map, while there is a copy to fall back on
+inline constexpr int64_t kProbeMs = 5'000;         // for a daemon's answer
+inline constexpr int64_t kSweepMs = 2'000;         // between two searches for dead daemons
+inline constexpr int64_t kStaleProbeMs = 1'000;    // for a mount to tell whether its root still exists
+inline constexpr int kSweepsPerStaleProbe = 5;     // such a probe costs a process for each claim
+inline constexpr int64_t kLookUpMs = 15'000;       // for the lookup of a new pod's directory; longer than a failover
+inline constexpr int64_t kLookUpPauseMs = 20'000;  // after a lookup that has timed out, while a brick stays down
+inline constexpr int64_t kMapSearchMs = 2'000;     // for the servers' map, while there is a copy to fall back on
 inline constexpr int kDaemonOomScoreAdj = -999;
 inline constexpr uint32_t kDaemonLogMib = 1;  // twice: one older file is kept
 inline constexpr int64_t kLogRelayMs = 500;

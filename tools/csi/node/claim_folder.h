@@ -32,7 +32,7 @@ struct ClaimRecord {
   uint64_t flags = 0;   // MS_* among them
   std::map<std::string, Publication> targets;
   status::Optional<std::string> path{};  // that is mounted, if it is the id's without a suffix
-  status::Optional<std::string> tree{};  // FoundDirectory::tree of the mount, once a Publish has looked it up
+  status::Optional<std::string> tree{};  // FoundDirectory::tree of the mount, once it has been looked up
   VOLDFS_FIELDS(id, boot, source, port, staging, options, flags, targets, path, tree);
 
   const std::string& path_of(const ClaimId& claim) const { return path.has_value() ? *path : claim.path; }

@@ -133,7 +133,8 @@ Answer<void> StagedClaim::publish_first(const MountRequest& request) {
       return refuse(Code::FAILED_PRECONDITION, "The claim's access mode allows one target, and it is published at " +
                                                    quote_for_message(other) + ".");
   }
-  const auto staging = staging_for_new_target(*request.access, wanted);
+  const auto staging = staging_for_new_target().and_then(
+      [&](const Staging& found) { return make_writable_for(wanted, request.access, found); });
   if (!staging) return refuse(staging.error());
   if (wanted.group.has_value() && is_writer(wanted)) {
     // A volume that is read-only can still be read.
@@ -179,13 +180,16 @@ Answer<void> StagedClaim::renew_target(const MountRequest& request, const MountE
     record_->targets[request.target] = publication_of(*request.access, request.is_read_only);
     if (auto written = folder_.write(*record_); !written) return written;
   }
-  const unsigned long flags = record_->targets.at(request.target).flags;
-  const auto staging = staging_for_old_target();
+  const Publication publication = record_->targets.at(request.target);
+  const unsigned long flags = publication.flags;
+  const auto staging = staging_for_old_target().and_then(
+      [&](const Staging& found) { return make_writable_for(publication, request.access, found); });
   if (!staging) return refuse(staging.error());
   // First, because kubelet itself meddles with subpaths that differ from a working target.
   if (auto renewed = renew_subpaths(*staging, id_, target.directory, flags, deadline_); !renewed)
     return refuse(failure("renew the pod's subpaths", renewed.error()));
   if (target.number == staging->device) return {};
+  renew_root_group(*staging, target, publication);
   // A covered mount would keep a retired daemon running until the pod ends.
   const auto bound = ask_daemon(request.target, deadline_) ? replace_mount(*staging, request.target, flags, deadline_)
                                                            : bind_mount(*staging, "", request.target, flags, deadline_);
@@ -194,31 +198,59 @@ Answer<void> StagedClaim::renew_target(const MountRequest& request, const MountE
   return {};
 }
 
-// A new pod gets no mount unless that is known to be of the right directory, and writable if the pod is to write.
-Answer<Staging> StagedClaim::staging_for_new_target(const Access& access, const Publication& wanted) {
-  // The readers keep their flags, which are in their own entries.
-  if (is_writer(wanted) && (record_->flags & MS_RDONLY) != 0) {
-    record_->options = access.options;
-    record_->flags = access.flags;
-    if (auto written = folder_.write(*record_); !written) return refuse(written.error());
-  }
+// Gives the pod's fsGroup to a directory that has replaced the target's. The pod needs its mount even if that fails.
+void StagedClaim::renew_root_group(const Staging& staging, const MountEntry& target, const Publication& publication) {
+  if (!publication.group.has_value() || !is_writer(publication)) return;
+  if (root_inode({target.directory, target.number}, deadline_) == root_inode(staging, deadline_)) return;
+  if (auto set = set_root_group(staging, *publication.group, deadline_.at_most_ms(kProbeMs)); !set)
+    spdlog::warn("group_not_set claim={} reason=\"{}\"", quote_for_message(id_.text()),
+                 failure("give the claim the pod's group", set.error()).message);
+}
+
+// A new pod gets no mount unless that is known to be of the right directory.
+Answer<Staging> StagedClaim::staging_for_new_target() {
   auto staging = ensure_daemon();
-  if (staging && staging->is_read_only && is_writer(wanted))
-    staging = retire_daemon("its mount is read-only, and a pod is to write").and_then([&] { return ensure_daemon(); });
   if (!staging) return staging;
-  const auto named = look_up_claim(id_, *record_, folder_, node_.daemon.maps, deadline_.at_most_ms(kLookUpMs));
+  const auto named = look_up(*staging, kLookUpMs);
   return named ? follow_directory(*staging, *named) : refuse(named.error());
 }
 
 // A pod that runs keeps a mount that works, unless the claim's path is known to lead to another directory.
 Answer<Staging> StagedClaim::staging_for_old_target() {
   auto staging = ensure_daemon();
-  // During an outage, the repeated calls of all pods would otherwise wait in turn for the claim's lock.
-  if (!staging || staging->has_bricks_down) return staging;
-  const auto named = look_up_claim(id_, *record_, folder_, node_.daemon.maps, deadline_.at_most_ms(kProbeMs));
+  if (!staging) return staging;
+  // The call goes on without an answer, and needs time for that.
+  const auto named = look_up(*staging, std::min(kProbeMs, deadline_.left_ms() / 2));
   if (named) return follow_directory(*staging, *named);
   spdlog::warn("old_mount_kept claim={} reason=\"{}\"", quote_for_message(id_.text()), named.error().message);
   return staging;
+}
+
+// A bind of a read-only mount cannot be written, so a writer needs another daemon. The readers keep their flags, which
+// are in their own entries.
+Answer<Staging> StagedClaim::make_writable_for(const Publication& publication, const Answer<Access>& access,
+                                               const Staging& staging) {
+  if (!is_writer(publication) || !staging.is_read_only || !id_.snapshot.empty()) return staging;
+  if (access && (access->flags & MS_RDONLY) == 0) {
+    record_->options = access->options;
+    record_->flags = access->flags;
+  } else {  // The volume's options have changed since the pod began to write.
+    record_->options += ",rw";
+    record_->flags &= ~uint64_t{MS_RDONLY};
+  }
+  return folder_.write(*record_)
+      .and_then([&] { return retire_daemon("its mount is read-only, and a pod is to write"); })
+      .and_then([&] { return ensure_daemon(); });
+}
+
+// A daemon whose bricks are down does not prove an outage: the volume may have been made again, with other bricks.
+Answer<FoundDirectory> StagedClaim::look_up(const Staging& staging, int64_t timeout_ms) {
+  if (const auto refusal = node_.failed_lookups.recent(id_.text()); refusal && staging.has_bricks_down)
+    return refuse(*refusal);
+  const Deadline deadline = deadline_.at_most_ms(timeout_ms);
+  auto named = look_up_claim(id_, *record_, folder_, node_.daemon.maps, deadline);
+  if (!named && deadline.left_ms() == 0) node_.failed_lookups.note(id_.text(), named.error());
+  return named;
 }
 
 Answer<Staging> StagedClaim::follow_directory(const Staging& staging, const FoundDirectory& named) {
@@ -289,11 +321,13 @@ Answer<void> StagedClaim::begin_record(const std::string& staging, const Access&
                                        const Credentials& credentials) {
   record_ = ClaimRecord{id_.text(), this_boot(), "", 0, staging, access.options, access.flags, {}};
   // This is decided once, so that a pod never moves between "www#2" and "www" when one of them is made or removed.
-  if (id_.without_suffix()) {
+  // A snapshot's id is noted now, because another snapshot may take its name before the first pod comes.
+  if (id_.without_suffix() || !id_.snapshot.empty()) {
     const auto session = open_volume_of(id_, credentials, node_.daemon.maps, deadline_.at_most_ms(kLookUpMs));
     const auto found = session ? (*session)->resolve(id_) : refuse(session.error());
     if (!found) return refuse(found.error());
     if (found->path != id_.path) record_->path = found->path;
+    record_->tree = found->tree.hex();
   }
   return store(credentials);
 }

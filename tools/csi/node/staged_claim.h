@@ -7,6 +7,7 @@
 #include "tools/csi/call/volume_session.h"
 #include "tools/csi/node/claim_folder.h"
 #include "tools/csi/node/daemon.h"
+#include "tools/csi/node/failed_lookups.h"
 #include "tools/csi/node/log_relay.h"
 #include "tools/csi/node/mounts.h"
 
@@ -20,6 +21,7 @@ struct NodeContext {
   // succeeds with a warning. Other callers get the specification's errors.
   bool is_for_kubelet = false;
   LogRelay logs{};
+  FailedLookups failed_lookups{};
 };
 
 // Of a call to stage or to publish. The parts that may be wrong are judged late, so that a dead mount is renewed
@@ -54,8 +56,12 @@ class StagedClaim {
   Answer<void> publish_first(const MountRequest& request);
   Answer<void> publish_again(const MountRequest& request, const MountEntry& target);
   Answer<void> renew_target(const MountRequest& request, const MountEntry& target);
-  Answer<Staging> staging_for_new_target(const Access& access, const Publication& wanted);
+  void renew_root_group(const Staging& staging, const MountEntry& target, const Publication& publication);
+  Answer<Staging> staging_for_new_target();
   Answer<Staging> staging_for_old_target();
+  Answer<Staging> make_writable_for(const Publication& publication, const Answer<Access>& access,
+                                    const Staging& staging);
+  Answer<FoundDirectory> look_up(const Staging& staging, int64_t timeout_ms);
   Answer<Staging> follow_directory(const Staging& staging, const FoundDirectory& named);
   Answer<Staging> ensure_daemon();
   Answer<void> retire_daemon(const char* reason);
