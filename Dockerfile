@@ -5,7 +5,7 @@
 #   docker build --target=runtime -t voldfs-runtime .
 # The stage "csi" is the image of the driver for Kubernetes (docs/uses/kubernetes.md). No other stage depends on it, or on gRPC:
 #   docker build --target=csi -t voldfs-csi .
-# Every stage builds for the platform that it runs on, so --platform=linux/arm64 needs an arm64 builder or emulation.
+# Every stage builds for the platform that it runs on. tools/csi/make-image --arch=arm64 cross-compiles the driver's image.
 ARG DEBIAN=12
 FROM debian:${DEBIAN} AS source
 COPY tools/install-deps /src/tools/
