@@ -145,7 +145,7 @@ endforeach()
 # What the tests below start. They are scripts.
 get_property(programs GLOBAL PROPERTY VOLDFS_EXECUTABLES)
 add_custom_target(scripts)
-add_dependencies(scripts ${programs} bench_driver slow_sync)
+add_dependencies(scripts ${programs} bench_driver slow_sync no_leases)
 
 add_test(NAME layers COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_layers.sh ${CMAKE_SOURCE_DIR})
 add_test(NAME layers.self_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_rooms_test.py)

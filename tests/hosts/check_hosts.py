@@ -3,6 +3,7 @@
 
 import argparse
 import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from quota.quota_site import MIB, Site, in_sandbox  # noqa: E402
 FILES = 30
 DATA = b"x" * MIB
 RUN_MIB, STRIDE_MIB = 5, 32  # A thin file has runs of data, so far apart.
+HIDDEN_HOLE_MIB, HIDDEN_DATA_MIB = 24, 70
 OPENSSL_CONF = "openssl_conf = init\n[init]\n{}\n"
 POLICY = "ssl_conf = ssl\n[ssl]\nsystem_default = policy\n[policy]\n"
 FIPS_ALGORITHMS = "ECDSA+SHA256:ECDSA+SHA384:rsa_pss_rsae_sha256:RSA+SHA256"
@@ -28,7 +30,9 @@ def files_on(brick: Path) -> set[str]:
 
 def leases(work: Path, build: Build) -> None:
     """With fs.leases-enable = 0, closed files move and can be in a snapshot, and an open one loses no write."""
-    os.environ["LD_PRELOAD"] = str(build.bin.parent / "tests/libno_leases.so")
+    library = build.bin.parent / "tests/libno_leases.so"
+    expect(f"whether {library} is built", library.exists(), True)  # The dynamic linker would only warn.
+    os.environ["LD_PRELOAD"] = str(library)
     staying, leaving = work / "staying", work / "leaving"
     site = Site(work, build, [staying, leaving])
     del os.environ["LD_PRELOAD"]
@@ -97,6 +101,50 @@ def expect_thin_files(site: Site) -> None:
     os.close(source)
 
 
+def write_hidden_hole(path: Path) -> int:
+    """Returns the open file. What xfs preallocates behind its data is more than its hole, as st_blocks then shows."""
+    file = os.open(path, os.O_RDWR | os.O_CREAT)
+    for mib in range(HIDDEN_DATA_MIB):
+        os.pwrite(file, DATA, (HIDDEN_HOLE_MIB + mib) * MIB)
+    os.fsync(file)
+    return file
+
+
+def expect_counted(site: Site, name: str, mib: int) -> None:
+    """A quota counts holes in whole MiB, and the file system's own blocks can take the last of them."""
+    def is_right() -> None:
+        used = site.usage(name)[0] // MIB
+        expect(f"whether the {used} MiB of /{name} are about {mib}", used in (mib, mib + 1), True)
+
+    eventually(is_right, within_s=20)
+
+
+def enable_quotas_beside_hidden_hole(site: Site) -> None:
+    (site.root / "early").mkdir()
+    file = write_hidden_hole(site.root / "early/file")
+    site.enforce("enable")
+    site.enforce("limit-usage", "/early", "1GB")
+    expect_counted(site, "early", HIDDEN_DATA_MIB)
+    os.chmod(site.root / "early/file", 0o600)
+    expect_counted(site, "early", HIDDEN_DATA_MIB)
+    os.close(file)
+    os.unlink(site.root / "early/file")
+
+
+def expect_punched_hole_is_free(site: Site) -> None:
+    path = site.limited("punched", "1GB") / "file"
+    with open(path, "wb", buffering=0) as file:
+        for _ in range(HIDDEN_DATA_MIB):
+            file.write(DATA)
+        os.fsync(file.fileno())
+        run("fallocate", "--punch-hole", "--offset=1M", f"--length={HIDDEN_HOLE_MIB}M", path)
+        expect_counted(site, "punched", HIDDEN_DATA_MIB - HIDDEN_HOLE_MIB)
+    modified = path.stat().st_mtime_ns
+    refused = subprocess.run(["fallocate", "--keep-size", "--offset=900M", "--length=1M", path], capture_output=True)
+    expect("a reservation's exit status, and the mtime", (refused.returncode, path.stat().st_mtime_ns), (1, modified))
+    path.unlink()
+
+
 def expect_reservation_stays(site: Site) -> None:
     reserved_mib = 2 * RUN_MIB
     (site.root / "reserved").touch()
@@ -111,21 +159,30 @@ def expect_reservation_stays(site: Site) -> None:
 def xfs(work: Path, build: Build) -> None:
     first, second = xfs_bricks(work, 2)
     site = Site(work, build, [first])
-    site.enforce("enable")
+    enable_quotas_beside_hidden_hole(site)
     expect_thin_files(site)
+    expect_punched_hole_is_free(site)
     expect_reservation_stays(site)
 
+    moved = site.limited("moved", "1GB") / "file"
+    with open(moved, "wb", buffering=0) as file:
+        for mib in (*range(17), *range(32, 98)):  # The copy's preallocation after 17 MiB would cover this hole.
+            os.pwrite(file.fileno(), DATA, mib * MIB)
+        os.fsync(file.fileno())
     site.change("add-brick", *site.names([second]), "force")
     eventually(lambda: site.change("remove-brick", *site.names([first]), "start"))
-    eventually(lambda: expect("the files on the leaving brick", files_on(first / "thin"), set()))
+    eventually(lambda: expect("the files on the leaving brick", files_on(first / "thin") | files_on(first / "moved"),
+                              set()))
+    expect_allocated([second], "moved/file", 17 + 66)
     for name in files_on(second / "thin"):
         expect_allocated([second], f"thin/{name}", RUN_MIB)
 
 
 def xfs_replicas(work: Path, build: Build) -> None:
     site = Site(work, build, xfs_bricks(work, 3), replicas=3)
-    site.enforce("enable")
+    enable_quotas_beside_hidden_hole(site)
     expect_thin_files(site)
+    expect_punched_hole_is_free(site)
     expect_reservation_stays(site)
 
 

@@ -199,7 +199,8 @@ Result<void> op_fallocate(Call& call) {
   if (auto room = allocates ? check_room_for(call, *file, body->offset, body->length) : Result<void>(); !room)
     return room;
   {
-    const store::HoleGuard hole = guard_hole(call, *file, allocates ? body->offset : 0);
+    const bool may_extend = allocates && (body->mode & FALLOC_FL_KEEP_SIZE) == 0;
+    const store::HoleGuard hole = guard_hole(call, *file, may_extend ? body->offset : 0);
     store::CountedInode counted(&call.store.quotas(), file->fd());
     if (auto room = admit_allocation(call.store, counted, *body); !room) return room;
     if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;

@@ -1,5 +1,6 @@
 #include "brick/store/disk/holes.h"
 
+#include <fcntl.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
@@ -12,10 +13,24 @@
 #include <cstddef>
 #include <span>
 
+#include "brick/base/unique_fd.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/magic_link.h"
+
 namespace voldfs::store {
 namespace {
 
 constexpr uint32_t kExtentsAskedMax = 32;
+constexpr uint64_t kExtentBlockBytes = 4096;
+
+// FIEMAP refuses a descriptor with O_PATH. Only XFS preallocates by itself, so only there is an open worth its cost.
+unique_fd reopen_path_on_xfs(int fd) {
+  struct statfs file_system {};
+  const bool is_path = (::fcntl(fd, F_GETFL) & O_PATH) != 0;
+  if (!is_path || ::fstatfs(fd, &file_system) != 0 || file_system.f_type != XFS_SUPER_MAGIC) return {};
+  const RootScope scope;
+  return unique_fd(::open(MagicLink(fd).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+}
 
 }  // namespace
 
@@ -44,6 +59,12 @@ uint64_t unallocated_bytes(int fd, uint64_t offset, uint64_t size) {
     if (map->fm_mapped_extents < kExtentsAskedMax || offset == asked) break;
   }
   return holes + (end - offset);
+}
+
+uint64_t allocated_within_size(int fd, uint64_t size, uint64_t allocated) {
+  const unique_fd readable = reopen_path_on_xfs(fd);
+  const uint64_t end = (size + kExtentBlockBytes - 1) / kExtentBlockBytes * kExtentBlockBytes;
+  return unallocated_bytes(readable ? readable.get() : fd, end, allocated);
 }
 
 bool has_prompt_block_counts(int fd) {

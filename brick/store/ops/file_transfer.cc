@@ -16,6 +16,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/disk/holes.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/mover_files.h"
@@ -94,6 +95,14 @@ uint64_t hash_of_block(std::span<const std::byte> block) {
   return size == 0 ? 0 : XXH3_64bits(block.data(), size);
 }
 
+// `blocks` leaves out those beyond the file's end. They are not copied, and would make a thin file look dense.
+Result<wire::Attr> attr_without_preallocation(const Object& object) {
+  auto attr = get_attr(object.fd());
+  if (attr && S_ISREG(attr->mode) && attr->blocks != 0)
+    attr->blocks = allocated_within_size(object.fd(), attr->size, attr->blocks * kStatBlock) / kStatBlock;
+  return attr;
+}
+
 }  // namespace
 
 Result<bool> is_used_on_host(Store& store, const wire::ObjectRef& file) {
@@ -116,7 +125,7 @@ Result<std::vector<std::byte>> describe_for_move(Store& store, const wire::Objec
   const auto object = open_transferred(store, file, O_RDONLY);
   if (!object) return fail(object.error());
   if (const auto sound = disk().check_copies(object->fd(), 0, 0); !sound) return fail(sound.error());
-  const auto attr = get_attr(object->fd());
+  const auto attr = attr_without_preallocation(*object);
   if (!attr) return fail(attr.error());
   const auto xattrs = export_xattrs(object->fd(), true);
   if (!xattrs) return fail(xattrs.error());
@@ -139,7 +148,7 @@ Result<std::vector<std::byte>> read_extent(Store& store, const wire::DataStep& s
   const auto first = seek_before(*file, SEEK_DATA, step.range.offset, end);
   if (!first) return fail(first.error());
   // A search for a hole reads the map of the whole rest of the file, so a file with all its blocks is not searched.
-  const auto attr = get_attr(file->fd());
+  const auto attr = attr_without_preallocation(*file);
   if (!attr) return fail(attr.error());
   const uint64_t limit = std::min({end, *first + wire::kCopyChunk, std::max(attr->size, *first)});
   const auto last = attr->blocks * kStatBlock >= attr->size ? limit : seek_before(*file, SEEK_HOLE, *first, limit);

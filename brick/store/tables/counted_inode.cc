@@ -142,11 +142,11 @@ Result<wire::QuotaUsage> CountedInode::measure(bool renews_holes) {
       .map([](const wire::DirRecord& record) { return wire::QuotaUsage::of_directories(record.subdirectories); });
 }
 
-// XFS preallocates beyond the end of a file that grows, and takes that back later. Those blocks would hide holes.
+// A write that leaves no gap in a file without holes makes none. Such writes are frequent, and skip the extent map.
 uint64_t CountedInode::bytes_within_size() const {
-  const uint64_t all = bytes_on_disk(status_);
-  const bool is_dense = holes_mib_.value_or(0) == 0 && !makes_hole_;
-  return is_dense ? all : unallocated_bytes(fd_, whole_quota_blocks(status_.st_size), all);
+  const uint64_t all = bytes_on_disk(status_), size = status_.st_size;
+  const bool is_dense = holes_mib_.value_or(0) == 0 && leaves_no_gap_;
+  return is_dense || all == 0 || !S_ISREG(status_.st_mode) ? all : allocated_within_size(fd_, size, all);
 }
 
 // st_blocks changes outside of requests, and differs between replicas. So only what is noted on the file counts.
@@ -158,7 +158,8 @@ Result<wire::QuotaUsage> CountedInode::measure_file(bool renews_holes) {
     holes_mib_ = *noted;
   }
   if (!renews_holes) return usage_without_holes(size, holes_mib_.value_or(0));
-  const uint64_t now = hole_rule_ == HoleRule::kMeasure ? mib_of_holes(size, bytes_within_size()) : 0;
+  const uint64_t now =
+      hole_rule_ == HoleRule::kMeasure && size >= kHoleMib ? mib_of_holes(size, bytes_within_size()) : 0;
   if (holes_mib_ && now != *holes_mib_) {
     if (const auto set = set_attribute(kXattrHoles, quota_number_bytes(now))) holes_mib_ = now;
     else ledger_->note_failure(set.error(), name_);
@@ -179,7 +180,6 @@ Result<void> CountedInode::check_quotas_of_other_names() {
 }
 
 Result<void> CountedInode::admit_size(uint64_t size) {
-  makes_hole_ = size > static_cast<uint64_t>(status_.st_size);
   return !*this || hole_rule_ == HoleRule::kMeasure ? Result<void>() : admit_range(0, size);
 }
 
@@ -187,7 +187,7 @@ Result<void> CountedInode::admit_range(uint64_t offset, uint64_t size) {
   if (!*this) return {};
   if (size > INT64_MAX || offset > INT64_MAX - size) return fail(EFBIG);
   const uint64_t end = offset + size, old_size = status_.st_size, new_size = std::max(old_size, end);
-  makes_hole_ = offset > old_size;
+  leaves_no_gap_ = offset <= old_size;
   const uint64_t filled = holes_filled_by(hole_rule_, fd_, status_, offset, end);
   const uint64_t new_from = std::max(whole_quota_blocks(old_size), offset - offset % wire::kQuotaBlock);
   const uint64_t added = filled + std::max(whole_quota_blocks(end), new_from) - new_from;

@@ -59,7 +59,7 @@ class [[nodiscard]] CountedInode {
   std::unique_lock<FairSharedMutex> lock_;
   struct stat status_ {};
   bool has_id_ = false;
-  bool makes_hole_ = false;  // the change begins beyond the file's end
+  bool leaves_no_gap_ = false;  // The change writes or allocates, and begins within the file or at its end.
   HoleRule hole_rule_ = HoleRule::kCount;
   std::optional<uint64_t> holes_mib_;  // as noted on the file; none: not read
   QuotaCharge before_;
