@@ -14,6 +14,8 @@ SMB_CLIENT = "python3 /opt/uses/smb_client.py"
 TYPES_THE_PASSWORD = 'smbpasswd() { printf "secret\\nsecret\\n" | command smbpasswd -s "$@"; }\n'
 
 ADDS_OTHER_SHARES = """cat >>/etc/samba/smb.conf <<END
+[plain]
+    copy = share
 [fileid]
     copy = share
     vfs objects = fileid
@@ -98,15 +100,17 @@ def second_open(site, first, second, share):
 
 def ctdb(site):
     *files, start = pages.blocks(PAGE, "Several gateways with CTDB")
+    with_versions = pages.blocks(PAGE, "Previous Versions")[0].script
+    with_versions += pages.script(PAGE, "Previous Versions with CTDB")
     site.servers[0].run(HAS_AN_AUTOMOUNT)
     for server in site.servers:
-        server.run("".join(block.script for block in files) + ADDS_OTHER_SHARES + start.script)
+        server.run("".join(block.script for block in files) + ADDS_OTHER_SHARES + with_versions + start.script)
     await_ctdb(site)
     site.servers[0].run(TYPES_THE_PASSWORD + pages.script(PAGE, "On one of them"))
     site.sync()
+    verdicts = {"share": "refused", "plain": "refused", "fileid": "refused", "fuse": "admitted", "bare": "admitted"}
     expect("a second gateway's open of a file in use, by share",
-           {share: second_open(site, *site.servers[:2], share) for share in ("share", "fileid", "fuse", "bare")},
-           {"share": "refused", "fileid": "refused", "fuse": "admitted", "bare": "admitted"})
+           {share: second_open(site, *site.servers[:2], share) for share in verdicts}, verdicts)
 
     # The worst case: one server has the cluster lock, the clients' address and the primary.
     victim = leader(site)
