@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/xattr.h>
 
@@ -7,6 +8,7 @@
 #include <thread>
 
 #include "brick/client/query_link.h"
+#include "brick/store/disk/quota_file.h"
 #include "brick/store/disk/record.h"
 #include "dht/map/brick_address.h"
 #include "dht/quota/quota_agent.h"
@@ -117,6 +119,22 @@ TEST_F(QuotasOfRelease030, FilesCross_ButDirectoriesDoNot_AndHolesCount_UntilThe
   recount();
   EXPECT_EQ(code(volume().rename(mount->root, "outside", top_, "in", 0, kRoot)), 0);
   expect_blocks(256 + 1);
+}
+
+TEST_F(Quotas, LastRecountDatedInTheFuture_IsRepeated) {
+  limit(kPlenty);
+  end(1, &Cluster::stop);
+  const unique_fd dot(::open((cluster.brick_path(1) / ".voldfs").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  store::QuotaFile file(dot.get());
+  auto saved = file.read().value();
+  ASSERT_TRUE(saved.is_exact) << "otherwise the start would recount anyway";
+  saved.counted_at_s += int64_t{400} * 24 * 3600;
+  ASSERT_TRUE(file.write(saved));
+  revive(1);
+  EXPECT_TRUE(eventually([&] {
+    const auto now = file.read();
+    return now && now->counted_at_s <= ::time(nullptr);
+  }));
 }
 
 TEST_F(Quotas, BricksThatFillOneAfterAnother_OvershootByLessThanASixteenth) {

@@ -113,7 +113,11 @@ bool QuotaCounter::goes_on() const { return ledger_.is_on() && !thread_.stop_tok
 
 bool QuotaCounter::is_time_to_recount() const {
   if (generation_ != counted_generation_) return true;
-  const bool is_due = ledger_.is_recount_due() || ::time(nullptr) - kRecountPeriod_s > counted_at_s_;
+  // A date that is further ahead than this comes from a wrong clock, and would put the recount off until then.
+  constexpr int64_t kAheadSecondsMax = int64_t{24} * 3600;
+  const int64_t now_s = ::time(nullptr);
+  const bool is_old = now_s - kRecountPeriod_s > counted_at_s_ || now_s + kAheadSecondsMax < counted_at_s_;
+  const bool is_due = ledger_.is_recount_due() || is_old;
   const bool is_wanted = ledger_.audit().is_requested() && boottime_ms() >= audit_from_ms_;
   return (is_due || is_wanted) && boottime_ms() >= recount_from_ms_;
 }
