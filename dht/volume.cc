@@ -91,7 +91,8 @@ std::vector<BrickUse> Volume::brick_use() const {
   std::vector<BrickUse> all;
   for (const SubvolumeId ordinal : parts_->topology.all_ordinals())
     if (const Subvolume* subvolume = parts_->topology.subvolume(ordinal))
-      all.push_back({ordinal, subvolume->is_up(), subvolume->round_trips(), subvolume->primary()});
+      all.push_back({ordinal, subvolume->is_up(), subvolume->round_trips(), subvolume->primary(),
+                     subvolume->is_refused()});
   return all;
 }
 
@@ -352,6 +353,8 @@ void Volume::lock(const OpenFilePtr& file, const LockRequest& request, bool wait
 }
 
 void Volume::cancel_lock(uint64_t ticket) { parts_->locks.cancel(ticket); }
+
+bool Volume::lock_waits_for_brick(uint64_t ticket) { return parts_->locks.waits_for_brick(ticket); }
 
 uint64_t Volume::next_ticket() { return parts_->locks.reserve(); }
 

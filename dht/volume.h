@@ -28,6 +28,7 @@ struct BrickUse {
   bool up = false;
   uint64_t round_trips = 0;
   std::string primary{};  // HOST:PORT, of a replica set that is up
+  bool is_refused = false;  // An address rule keeps this host from the brick.
 };
 
 class Volume {
@@ -144,6 +145,7 @@ class Volume {
   void lock(const OpenFilePtr& file, const LockRequest& request, bool wait, const Caller& caller, uint64_t ticket,
             std::function<void(int error)> granted);
   void cancel_lock(uint64_t ticket);
+  bool lock_waits_for_brick(uint64_t ticket);  // False while it waits only for another holder.
   uint64_t next_ticket();
   Result<LockRequest> test_lock(const OpenFilePtr& file, const LockRequest& request, const Caller& caller);  // F_GETLK
   void drop_locks(const OpenFilePtr& file, wire::LockKind kind, uint64_t owner,

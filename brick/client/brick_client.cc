@@ -78,6 +78,7 @@ BrickAddress BrickClient::address() const { return impl_->locator.address(); }
 void BrickClient::move_to(BrickAddress address) { impl_->locator.move_to(std::move(address)); }
 bool BrickClient::is_up() const { return impl_->control.is_up(); }
 int64_t BrickClient::down_for_ms() const { return impl_->control.down_for_ms(); }
+bool BrickClient::is_refused() const { return impl_->control.is_refused(); }
 bool BrickClient::has_unsure_requests() const { return impl_->unsure_slots.load() != 0; }
 void BrickClient::leave_unfinished() { impl_->control.leave_unfinished(); }
 uint64_t BrickClient::round_trips() const { return impl_->round_trips.load(std::memory_order_relaxed); }

@@ -183,6 +183,7 @@ class BrickClient {
   void move_to(BrickAddress address);
   bool is_up() const;           // as last seen
   int64_t down_for_ms() const;  // since it was last there, or was first looked for; 0: not known to be down
+  bool is_refused() const;      // An address rule of the volume keeps this host from the brick.
   Result<void> connect(uint32_t timeout_ms);  // for the mount: a session, or why not
 
   // One request and its answer, blocking. `data_into`: where a payload is to be received, else Reply::owned_data.

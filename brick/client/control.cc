@@ -66,6 +66,11 @@ int64_t Control::down_for_ms() const {
   return down_since_ms_ == 0 ? 0 : boottime_ms() - down_since_ms_;
 }
 
+bool Control::is_refused() const {
+  std::lock_guard lock(mutex_);
+  return state_ == State::kDown && why_down_.code == wire::kAddressRefused;
+}
+
 void Control::wait(uint32_t milliseconds) {
   std::unique_lock lock(mutex_);
   if (state_ == State::kUp || stopping_) return;

@@ -46,6 +46,8 @@ class Control {
   bool is_failing_over() const;
   // Since the brick was last there, or was first looked for. 0: it is there, or nobody has looked yet.
   int64_t down_for_ms() const;
+  // Whether the brick is down because auth.allow or auth.reject refuses this host's address.
+  bool is_refused() const;
   // Waits until standing() may have changed, at most so long.
   void wait(uint32_t milliseconds);
   // Requests made by the thread that reclaims pass, and never wait.

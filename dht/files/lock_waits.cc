@@ -264,6 +264,19 @@ void LockWaits::cancel(uint64_t ticket) {
   give_up(ticket, EINTR);
 }
 
+bool LockWaits::waits_for_brick(uint64_t ticket) {
+  uint16_t ordinal = 0;
+  {
+    std::lock_guard guard(mutex_);
+    const auto found = waits_.find(ticket);
+    if (found == waits_.end() || found->second.state == State::kReserved) return false;
+    if (found->second.state != State::kQueued) return true;
+    ordinal = found->second.brick;
+  }
+  const Subvolume* const brick = topology_.subvolume(ordinal);
+  return brick != nullptr && brick->down_for_ms() != 0;
+}
+
 void LockWaits::give_up(uint64_t ticket, int error) {
   wire::LockBody lock;
   OpenFilePtr file;

@@ -39,6 +39,8 @@ class LockWaits {
   void lock(const OpenFilePtr& file, const LockRequest& request, bool wait, const Caller& caller, uint64_t ticket,
             Granted granted);
   void cancel(uint64_t ticket);
+  // Whether the request is waiting for its brick, as opposed to another holder of the lock.
+  bool waits_for_brick(uint64_t ticket);
   // Releases all locks of an owner on a file.
   void drop(OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller);
   // Releases all locks that were taken through this open.

@@ -76,6 +76,7 @@ class BrickSubvolume final : public Subvolume {
     return brick ? brick->connect(timeout_ms) : fail(ENOTCONN);
   }
   bool is_up() const override { return get(&client::BrickClient::is_up); }
+  bool is_refused() const override { return get(&client::BrickClient::is_refused); }
   int64_t down_for_ms() const override { return get(&client::BrickClient::down_for_ms); }
   uint64_t round_trips() const override { return get(&client::BrickClient::round_trips); }
   bool has_unsure_requests() const override { return get(&client::BrickClient::has_unsure_requests); }

@@ -41,6 +41,8 @@ class Subvolume {
   virtual int64_t down_for_ms() const = 0;  // 0: not known to be down
   virtual uint64_t round_trips() const = 0;
   virtual std::string endpoint() const = 0;  // for messages
+  // Whether an address rule of the volume keeps this host out, so that requests fail with EACCES.
+  virtual bool is_refused() const { return false; }
   // Whether a request that was given up may still be carried out.
   virtual bool has_unsure_requests() const { return false; }
   // The endpoint of a replica set that is up; otherwise empty.

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 #include <climits>
+#include <set>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -67,10 +68,11 @@ bool send_report(status::MountReport report, const client::BrickAddress& receive
 
 }  // namespace
 
-TroubleReporter::TroubleReporter(Mount& mount, const std::string& directory)
+TroubleReporter::TroubleReporter(Mount& mount, const std::string& directory, dev_t device)
     : mount_(mount),
       directory_(escape_invalid_utf8(directory.substr(0, kReportedDirectoryMax))),
-      receiver_(mount.volume->client_options().client.bytes.back()) {  // Many mounts spread over the bricks.
+      device_(device),
+      receivers_(mount.volume->client_options().client.bytes.back()) {  // Many mounts spread over the bricks.
   thread_.start("trouble_report", [this] { run(); });
 }
 
@@ -90,7 +92,7 @@ void TroubleReporter::run() {
                             .operation = failed.count != 0 ? request_name(failed.opcode) : "",
                             .error = failed.count != 0 ? std::generic_category().message(failed.error) : ""}))
       heard_ms = boottime_ms();
-    is_unreported_ = boottime_ms() - heard_ms >= kReportPeriodMs;
+    mount_.has_unreported_trouble = boottime_ms() - heard_ms >= kReportPeriodMs;
   }
 }
 
@@ -99,33 +101,42 @@ int64_t TroubleReporter::longest_wait_ms() {
   const int64_t now_ms = monotonic_us() / 1000;  // It stands still while the host is suspended.
   int64_t oldest_ms = now_ms;
   const std::map<uint64_t, int64_t> before = std::exchange(first_seen_ms_, {});
-  for (const uint64_t request : mount_.interrupts.unanswered()) {
+  const auto waits_for_brick = [this](uint64_t ticket) { return mount_.volume->lock_waits_for_brick(ticket); };
+  for (const uint64_t request : mount_.interrupts.unanswered(waits_for_brick)) {
     const auto seen = before.find(request);
     oldest_ms = std::min(oldest_ms, first_seen_ms_[request] = seen != before.end() ? seen->second : now_ms);
   }
   return now_ms - oldest_ms;
 }
 
-// If many receivers are silent, a later call goes on where this one has stopped.
+// If many receivers are silent, a later call goes on with those that have not been tried.
 bool TroubleReporter::deliver(const status::MountReport& report) {
-  const std::vector<client::BrickAddress> receivers = report_receivers(*mount_.volume->map());
+  std::vector<client::BrickAddress> untried = report_receivers(*mount_.volume->map());
+  std::set<uint16_t> up;
+  for (const dht::BrickUse& brick : mount_.volume->brick_use())
+    if (brick.up) up.insert(brick.ordinal);
   client::ClientOptions options = mount_.volume->client_options();
   options.connect_timeout_ms = kReportTimeoutMs;
   const int64_t until_ms = boottime_ms() + wire::kMountReportTermMs / 2;
-  for (size_t tried = 0; tried < receivers.size() && boottime_ms() < until_ms; ++tried, ++receiver_) {
-    if (send_report(report, receivers[receiver_ % receivers.size()], options, thread_.stop_token())) return true;
+  while (!untried.empty() && boottime_ms() < until_ms) {
+    const client::BrickAddress receiver = receivers_.take_best(untried, up);
+    const bool is_taken = send_report(report, receiver, options, thread_.stop_token());
+    receivers_.note(receiver, is_taken);
+    if (is_taken) return true;
   }
   return false;
 }
 
 std::string TroubleReporter::prometheus(const std::string& labels) const {
   Exposition text("voldfs_mount_", labels);
-  text.add("longest_wait_seconds", "Age of the oldest unanswered request of the kernel. Waits for locks do not count.",
+  text.add("longest_wait_seconds",
+           "Age of the oldest unanswered request of the kernel. Waits for a lock's holder do not count.",
            wait_ms_ / 1000);
   text.add("failures_total", "Requests of the kernel that have failed through no fault of the caller.",
            mount_.failed_calls.total());
   text.add("trouble_unreported", "Whether calls hang or fail, and no brick has taken the mount's report of that.",
-           is_unreported_.load());
+           mount_.has_unreported_trouble.load());
+  text.add("device", "The mount's device number, which tells it from an earlier mount on the same directory.", device_);
   return text.take();
 }
 

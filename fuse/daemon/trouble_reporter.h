@@ -1,13 +1,15 @@
 #pragma once
 
+#include <sys/types.h>
+
 #include <atomic>
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <string>
 
 #include "brick/base/background_thread.h"
 #include "brick/base/status/status.h"
+#include "fuse/daemon/report_receivers.h"
 #include "fuse/ops/mount.h"
 
 namespace voldfs::fuse {
@@ -22,7 +24,7 @@ class TroubleReporter {
   // A failover, or a change that waits for a silent mount's grants, takes less than this.
   static constexpr int64_t kStuckMs = 7'000;
 
-  TroubleReporter(Mount& mount, const std::string& directory);
+  TroubleReporter(Mount& mount, const std::string& directory, dev_t device);
 
   // Returns the reporter's series of the mount's metrics, with `labels` as Exposition takes them. Any thread.
   std::string prometheus(const std::string& labels) const;
@@ -34,12 +36,12 @@ class TroubleReporter {
 
   Mount& mount_;
   const std::string directory_;
+  const dev_t device_;
   std::atomic<int64_t> wait_ms_ = 0;
-  std::atomic<bool> is_unreported_ = false;  // There is trouble, and no brick has a report of it.
 
   // These two belong to the thread.
   std::map<uint64_t, int64_t> first_seen_ms_;  // by the kernel's number of each unanswered request
-  size_t receiver_;                            // the brick or replica that has taken the last report, or is tried next
+  ReportReceivers receivers_;
 
   BackgroundThread thread_;
 };

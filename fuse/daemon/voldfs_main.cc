@@ -289,7 +289,7 @@ Explained<void> serve(Job& job, const std::function<void(const std::string&)>& r
   }
   spdlog::info("mount_begun source={} directory={} bricks={}", job.source_text, point->directory(),
                mount.volume->map()->bricks.size());
-  const TroubleReporter troubles(mount, point->directory());
+  const TroubleReporter troubles(mount, point->directory(), point->id().device);
   const auto metrics = MetricsServer::start(
       "voldfs/mount/" + std::to_string(::getpid()),
       [&, labels = label("volume", mount.volume->map()->name) + "," + label("directory", point->directory())] {

@@ -27,7 +27,10 @@ bool is_callers_error(uint32_t opcode, int error) {
 void FailedCalls::note(uint32_t opcode, int error, int64_t now_ms) {
   // Read-ahead gives up at once when a brick is down. No user sees that, because the kernel then asks again.
   const bool is_read_ahead = opcode == protocol::kOpRead && error == EHOSTDOWN;
-  if (error == 0 || is_read_ahead || is_callers_error(opcode, error)) return;
+  if (error != 0 && !is_read_ahead && !is_callers_error(opcode, error)) note_failure(opcode, error, now_ms);
+}
+
+void FailedCalls::note_failure(uint32_t opcode, int error, int64_t now_ms) {
   if (uint64_t skipped = 0; log_limit_.allow(&skipped)) {
     spdlog::warn("call_failed operation={} error=\"{}\" skipped={}", request_name(opcode),
                  std::generic_category().message(error), skipped);

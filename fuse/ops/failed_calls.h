@@ -25,6 +25,8 @@ class FailedCalls {
 
   // Call this for every error that the kernel gets. `now_ms` is of boottime_ms().
   void note(uint32_t opcode, int error, int64_t now_ms);
+  // Use this instead for an error that is known not to be the caller's, whatever its number is.
+  void note_failure(uint32_t opcode, int error, int64_t now_ms);
   Series current(int64_t now_ms) const;  // Its count is 0 if no series is under way.
   uint64_t total() const;
 

@@ -41,6 +41,8 @@ struct Mount {
   std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
   FailedCalls failed_calls;
 
+  std::atomic<bool> has_unreported_trouble = false;  // Calls hang or fail, and no brick has a report of that.
+
   std::unique_ptr<Notifier> notifier;
   std::unique_ptr<KernelCoherence> coherence;  // before the volume, whose threads call it to the end
   std::unique_ptr<KernelCaches> caches;        // the same

@@ -40,6 +40,7 @@ std::string status_document(const Mount& mount) {
   out["nodes"] = mount.volume->nodes().counted() + mount.snapshots->nodes.size();
   out["handles"] = mount.handles.size();
   out["over_io_uring"] = mount.over_io_uring;
+  out["trouble_unreported"] = mount.has_unreported_trouble.load();
   out["idle_wait"] = mount.waits_idle;
   out["passthrough"] = {{"on", mount.backings != nullptr && mount.backings->is_on()}};
   if (mount.backings) {

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <sys/statvfs.h>
 
+#include <algorithm>
 #include <cstring>
 
 #include "brick/base/clock.h"
@@ -44,7 +45,9 @@ Result<void> Request::reply_ok() { return sent(fuse_reply_err(finish(), 0)); }
 
 Result<void> Request::reply_error(Error error) {
   const int code = to_errno(error);
-  mount_.failed_calls.note(raw->opcode, code, boottime_ms());
+  const bool is_shut_out = code == EACCES && std::ranges::any_of(volume().brick_use(), &dht::BrickUse::is_refused);
+  if (is_shut_out) mount_.failed_calls.note_failure(raw->opcode, code, boottime_ms());
+  else mount_.failed_calls.note(raw->opcode, code, boottime_ms());
   const bool is_outcome_unknown = code == EIO || code == EINTR || code == ENOTCONN || code == EHOSTDOWN;
   if (is_outcome_unknown) await_changed_names();
   if (code == ESTALE) mount_.second_looks.note(*mount_.volume, mount_.later, caller().pid);

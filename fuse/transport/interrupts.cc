@@ -48,13 +48,15 @@ uint64_t Interrupts::interrupt(uint64_t unique) {
   return request->ticket;
 }
 
-std::vector<uint64_t> Interrupts::unanswered() {
-  std::vector<uint64_t> uniques;
+std::vector<uint64_t> Interrupts::unanswered(const std::function<bool(uint64_t ticket)>& is_held_up) {
+  std::vector<Request> requests;
   for (Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
-    for (const Request& request : shard.requests)
-      if (!request.may_wait) uniques.push_back(request.unique);
+    requests.insert(requests.end(), shard.requests.begin(), shard.requests.end());
   }
+  std::vector<uint64_t> uniques;
+  for (const Request& request : requests)
+    if (!request.may_wait || is_held_up(request.ticket)) uniques.push_back(request.unique);
   return uniques;
 }
 

@@ -30,8 +30,9 @@ class Interrupts {
   void end(uint64_t unique);
   // Call when an INTERRUPT of the request has come. Returns the ticket of a parked one; otherwise 0.
   uint64_t interrupt(uint64_t unique);
-  // Returns the requests between begin() and end(), except those that may be waiting for a lock.
-  std::vector<uint64_t> unanswered();
+  // Returns the requests between begin() and end(). One that may be waiting for a lock is left out unless `is_held_up`
+  // is true of its ticket. That is called without any lock of this class.
+  std::vector<uint64_t> unanswered(const std::function<bool(uint64_t ticket)>& is_held_up);
 
   // Has `look` called for all parked requests, again and again, until stop(). For the kernel tells of a request's first
   // signal alone, not of a SIGKILL that follows one which the process handles. And it does not tell of the first one if

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <linux/limits.h>
 #include <poll.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -14,6 +15,7 @@
 #include <map>
 #include <set>
 #include <sstream>
+#include <string_view>
 
 #include "brick/base/clock.h"
 #include "brick/base/disk/mount_entry.h"
@@ -42,14 +44,15 @@ std::map<dev_t, std::vector<std::string>> mounted_volumes() {
   return mounts;
 }
 
-// Asks a mount for an attribute that it answers without any brick. The returned pipe gets one byte, which is 1 if the
-// mount is dead. A request to a frozen mount may not be killable, and would then keep this process from exiting. So an
-// orphaned process makes it. If none can be started, the pipe just ends.
+// Asks a mount for an attribute that it answers without any brick. If the mount is broken, the returned pipe gets its
+// BrokenMount::State. A request to a frozen mount may not be killable, and would then keep this process from exiting.
+// So an orphaned process makes it. If none can be started, the pipe just ends.
 unique_fd start_mount_probe(const std::string& directory) {
   std::array<int, 2> ends{};
   if (::pipe2(ends.data(), O_CLOEXEC) != 0) return {};
   unique_fd answer(ends[0]);
   const unique_fd writer(ends[1]);
+  std::string status(XATTR_SIZE_MAX, '\0');
   const pid_t child = ::fork();
   if (child != 0) {
     while (child > 0 && ::waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
@@ -64,9 +67,11 @@ unique_fd start_mount_probe(const std::string& directory) {
   ::sigemptyset(&none);
   ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
   ::alarm(kMountProbeLifeS);
-  const bool has_failed = ::getxattr(directory.c_str(), "trusted.voldfs.status", nullptr, 0) < 0;
-  const char is_dead = has_failed && (errno == ENOTCONN || errno == ECONNABORTED) ? 1 : 0;
-  ::_exit(::write(STDIN_FILENO, &is_dead, 1) == 1 ? 0 : 1);
+  const bool has_failed = ::getxattr(directory.c_str(), "trusted.voldfs.status", status.data(), status.size()) < 0;
+  const bool is_dead = has_failed && (errno == ENOTCONN || errno == ECONNABORTED);
+  if (!is_dead && status.find(R"("trouble_unreported":true)") == std::string::npos) ::_exit(0);
+  const BrokenMount::State state = is_dead ? BrokenMount::State::kDead : BrokenMount::State::kUnreported;
+  ::_exit(::write(STDIN_FILENO, &state, 1) == 1 ? 0 : 1);
 }
 
 void probe_mounts(const std::vector<std::string>& directories, std::vector<BrokenMount>& broken) {
@@ -78,11 +83,25 @@ void probe_mounts(const std::vector<std::string>& directories, std::vector<Broke
     if (!answers[i]) continue;
     pollfd ready{answers[i].get(), POLLIN, 0};
     const int count = ::poll(&ready, 1, static_cast<int>(std::max<int64_t>(until_ms - boottime_ms(), 0)));
-    char is_dead = 0;
-    if (count == 0) broken.push_back({directories[i], BrokenMount::State::kSilent});
-    else if (count > 0 && ::read(ready.fd, &is_dead, 1) == 1 && is_dead != 0)
-      broken.push_back({directories[i], BrokenMount::State::kDead});
+    BrokenMount::State state = BrokenMount::State::kSilent;
+    if (count == 0 || (count > 0 && ::read(ready.fd, &state, 1) == 1)) broken.push_back({directories[i], state});
   }
+}
+
+// Returns the value of a series that an exposition has at most once. It is empty if the series is missing.
+std::string_view sample_value(std::string_view exposition, const std::string& name) {
+  const size_t begin = exposition.find("\n" + name + "{");
+  if (begin == std::string_view::npos) return {};
+  const std::string_view line = exposition.substr(0, exposition.find('\n', begin + 1));
+  return line.substr(line.rfind(' ') + 1);
+}
+
+// After `umount -l`, a process can outlive its mount and still name the directory. Only releases before 0.5.0, which do
+// not tell their device, are therefore recognized by the directory alone.
+bool is_of_mount(const std::string& exposition, dev_t device, const std::string& directory) {
+  const std::string_view told = sample_value(exposition, "voldfs_mount_device");
+  return exposition.find(label("directory", directory) + "}") != std::string::npos &&
+         (told.empty() || told == std::to_string(device));
 }
 
 Json broken_mount_finding(const BrokenMount& mount) {
@@ -114,12 +133,10 @@ std::vector<BrokenMount> broken_mounts(const std::vector<std::string>& expositio
   for (const auto& [device, directories] : mounted_volumes()) {
     bool is_heard = false;
     for (const std::string& directory : directories) {
-      const std::string end_of_labels = label("directory", directory) + "}";
       for (const std::string& text : expositions) {
-        if (text.find(end_of_labels) == std::string::npos) continue;
+        if (!is_of_mount(text, device, directory)) continue;
         is_heard = true;
-        const size_t sample = text.find("\nvoldfs_mount_trouble_unreported{");
-        if (sample != std::string::npos && text[text.find('\n', sample + 1) - 1] == '1')
+        if (sample_value(text, "voldfs_mount_trouble_unreported") == "1")
           broken.push_back({directory, BrokenMount::State::kUnreported});
       }
     }

@@ -168,6 +168,31 @@ def client_goes_before_a_move(site):
     assert ask_holder(lost) == "written"
 
 
+def client_is_shut_out(site):
+    """Its users get EACCES, which is not their mistake."""
+    client = site.clients[0]
+    site.mount(client)
+    site.volume(f"set vol auth.reject {client.address}")
+    client.output("setsid sh -c 'while sleep 1; do touch /srv/mnt/file; done' >/dev/null 2>&1 &")
+    await_error(site.first, "Permission denied)")
+
+
+def lock_waits_for_a_lost_brick(site):
+    """Nobody holds the lock. The report has to pass over the lost server's many bricks."""
+    client, lost = site.clients[0], site.servers[1]
+    site.mount(client)
+    client.output("touch /srv/mnt/file{1..20}")
+    name = lost.output("find /srv/b? -maxdepth 1 -name 'file*' -printf '%f\\n'").split()[0]
+    begin_transfer(client, f"(touch /run/open; until test -e /run/cut; do sleep 0.1; done; flock 7) 7</srv/mnt/{name}")
+    client.until("test -e /run/open")
+    drop(lost, client)
+    client.output("touch /run/cut")
+    await_error(site.first, "has left a call unanswered")
+    repair(lost)
+    client.until("test -e /run/done")
+    await_all_well(site)
+
+
 CHECKS = {
     "primary": (primary_drops_large_frames, REPLICATED, 6),
     "arbiter": (port_drops_large_frames_beside_arbiter, "replica 3 arbiter 1 node{1,2,3}:/srv/b", 4),
@@ -177,6 +202,8 @@ CHECKS = {
     "secondaries": (secondaries_lose_each_other, REPLICATED, 3),
     "servers": (servers_lose_each_other, "node1:/srv/b", 3),
     "move": (client_goes_before_a_move, "node1:/srv/b", 5),
+    "shut-out": (client_is_shut_out, REPLICATED, 4),
+    "lock": (lock_waits_for_a_lost_brick, "node1:/srv/b node2:/srv/b{1..9}", 4),
 }
 
 if __name__ == "__main__":

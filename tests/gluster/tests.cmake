@@ -21,7 +21,7 @@ add_test(NAME gluster.ansible COMMAND ${here}/check_ansible.py ${CMAKE_BINARY_DI
 set_tests_properties(gluster.transcript gluster.replicated gluster.quota gluster.differences PROPERTIES LABELS gluster TIMEOUT 300)
 set_tests_properties(gluster.reference gluster.replicated-reference gluster.quota-reference gluster.ansible gluster.replica-verbs
   PROPERTIES LABELS gluster.slow TIMEOUT 1800 RESOURCE_LOCK apt)
-foreach(what primary arbiter successor client plain-client secondaries servers move)
+foreach(what primary arbiter successor client plain-client secondaries servers move shut-out lock)
   add_test(NAME network.broken-paths.${what} COMMAND ${here}/check_broken_paths.py ${CMAKE_BINARY_DIR} ${what})
   set_tests_properties(network.broken-paths.${what} PROPERTIES LABELS mount.managed.fault TIMEOUT 600 COST 30)
 endforeach()

@@ -53,9 +53,8 @@ def error_of(call, *arguments):
     raise Failed(f"{call.__name__}{arguments} has succeeded")
 
 
-def mount_daemon():
-    (pid,) = set(re.findall(r"@voldfs/mount/(\d+)", Path("/proc/net/unix").read_text()))
-    return int(pid)
+def mount_daemons():
+    return set(map(int, re.findall(r"@voldfs/mount/(\d+)", Path("/proc/net/unix").read_text())))
 
 
 def users_own_mistakes_and_waits_raise_nothing(cluster, _):
@@ -102,7 +101,8 @@ def stuck_call_shows_everywhere(cluster, _):
 
 
 def frozen_mount_shows(cluster, _):
-    os.kill(daemon := mount_daemon(), signal.SIGSTOP)
+    (daemon,) = mount_daemons()
+    os.kill(daemon, signal.SIGSTOP)
     try:
         await_finding(cluster, f"{cluster.mount.path} does not answer")
         await_match(r'mgmt_mount_broken\{.*new-tcp.*"silent"\} 1', lambda: metrics(cluster))
@@ -127,12 +127,30 @@ def failed_call_shows_even_if_no_brick_hears_of_it(cluster, _):
 
 
 def dead_mount_shows_until_it_is_mounted_again(cluster, _):
-    os.kill(mount_daemon(), signal.SIGKILL)
-    await_finding(cluster, f"{cluster.mount.path} has lost its process")
-    await_match(r'mgmt_mount_broken\{.*new-tcp.*"dead"\} 1', lambda: metrics(cluster))
+    """An open file keeps the process of an earlier mount on the same directory alive, and that one still answers."""
+    earlier = mount_daemons()
+    with open(cluster.mount.path / "locked"):
+        run("umount", "-l", cluster.mount.path)
+        cluster.mount.mount(cluster.build)
+        (daemon,) = mount_daemons() - earlier
+        os.kill(daemon, signal.SIGKILL)
+        await_finding(cluster, f"{cluster.mount.path} has lost its process")
+        await_match(r'mgmt_mount_broken\{.*new-tcp.*"dead"\} 1', lambda: metrics(cluster))
     run("umount", "-l", cluster.mount.path)
     cluster.mount.mount(cluster.build)
     await_all_well(cluster)
+
+
+def mount_in_another_network_namespace_shows(cluster, _):
+    """Its metrics are out of the node's reach. It uses the bricks' unix sockets, and the map of the earlier mount."""
+    mount = cluster.mount
+    mount.unmount()
+    mount.enter, mount.transport = ["unshare", "--net"], "auto"
+    mount.mount(cluster.build)
+    cluster.change("volume", "stop", "vol")
+    user = subprocess.Popen(["sh", "-c", 'while sleep 1; do touch "$0" 2>/dev/null; done', mount.path / "stopped"])
+    await_finding(cluster, f"{mount.path} has calls that hang or fail, and no brick has taken")
+    user.kill()
 
 
 main(lambda cluster: None,
@@ -140,4 +158,5 @@ main(lambda cluster: None,
      stuck_call_shows_everywhere,
      frozen_mount_shows,
      failed_call_shows_even_if_no_brick_hears_of_it,
-     dead_mount_shows_until_it_is_mounted_again)
+     dead_mount_shows_until_it_is_mounted_again,
+     mount_in_another_network_namespace_shows)

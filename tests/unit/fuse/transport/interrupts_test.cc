@@ -49,7 +49,8 @@ TEST(InterruptsTest, Unanswered_AreAllButTheWaitsForLocks) {
   interrupts.park(4, 7, 1, /*may_wait=*/false);
   interrupts.park(6, 8, 1, /*may_wait=*/true);
   interrupts.end(8);
-  EXPECT_EQ(interrupts.unanswered(), (std::vector<uint64_t>{2, 4}));
+  EXPECT_EQ(interrupts.unanswered([](uint64_t) { return false; }), (std::vector<uint64_t>{2, 4}));
+  EXPECT_EQ(interrupts.unanswered([](uint64_t ticket) { return ticket == 8; }), (std::vector<uint64_t>{2, 4, 6}));
 }
 
 TEST(InterruptsTest, ParkedWhereNoThreadCanBeHad_IsLookedAfterWithTheNextRequest) {
