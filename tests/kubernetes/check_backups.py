@@ -34,7 +34,8 @@ def restore(stage, directory):
     stage.follow("Backups", 1)
     kube.eventually(lambda: expect("the file after the whole directory was restored",
                                    pods.shell("app", "cat /data/file"), "monday"))
-    expect("the liveness probe has restarted the container", pods.containers()["app"]["restartCount"] > 0, True)
+    kube.eventually(lambda: expect("the liveness probe has restarted the container",
+                                   pods.containers()["app"]["restartCount"] > 0, True))
 
 
 def replace(stage):
