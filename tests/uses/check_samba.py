@@ -68,12 +68,13 @@ def versions(site):
     gateway.run(TYPES_THE_PASSWORD + pages.script(PAGE, "One gateway") + pages.script(PAGE, "Previous Versions"))
     user.run("mkdir /mnt/share/Team; cd /mnt/share/Team; echo first >Report; mkdir Gone; echo old | tee Old Gone/f")
     user.run("voldctl --mode=script snapshot create manual vol; voldctl snapshot create timeless vol no-timestamp")
-    user.until("[[ ! -e /mnt/.snaps/manual_GMT-$(date -u +%Y.%m.%d-%H.%M.%S) ]]")  # the next needs another time
+    user.until(f"(($(date +%s) > {user.run('date +%s').strip()}))")  # The next snapshot needs another time.
     user.run("cd /mnt/share/Team; echo second >Report; rm -r Old Gone; voldctl snapshot config vol keep 7x1d")
     user.until("ls -d /mnt/.snaps/auto_GMT-*", sites.COMMAND_S)
     user.run("echo third >/mnt/share/Team/Report")
 
     times = sorted(re.findall(r"^@GMT-\S+", user.run(smbclient("client", "allinfo Team/Report")), re.MULTILINE))
+    expect(f"the number of distinct times among {times}", len(set(times)), 2)
 
     def fetch(path):
         user.run("rm -f copy; " + smbclient("client", f"get {path} copy"))
@@ -100,8 +101,7 @@ def second_open(site, first, second, share):
 
 def ctdb(site):
     *files, start = pages.blocks(PAGE, "Several gateways with CTDB")
-    with_versions = pages.blocks(PAGE, "Previous Versions")[0].script
-    with_versions += pages.script(PAGE, "Previous Versions with CTDB")
+    with_versions = pages.script(PAGE, "Previous Versions with CTDB")
     site.servers[0].run(HAS_AN_AUTOMOUNT)
     for server in site.servers:
         server.run("".join(block.script for block in files) + ADDS_OTHER_SHARES + with_versions + start.script)
