@@ -50,7 +50,7 @@ class Prometheus:
         results = self.api("query", query=expression)["result"]
         return [each["metric"] for each in results if math.isfinite(float(each["value"][1]))]
 
-    def await_alert(self, name, state="firing", **labels):
+    def await_alert(self, name, state="firing", /, **labels):
         def matching():
             found = self.query(f'ALERTS{{alertname="{name}",alertstate=~"{state}|firing"}}')
             return any(labels.items() <= each.items() for each in found) or found
