@@ -181,8 +181,6 @@ def stuck_and_failing_calls_fire(cluster, prometheus):
         cluster.change("volume", "set", "vol", "client.on-brick-down", "error")
         prometheus.await_alert("VoldfsMountFailing", **labels)
     cluster.change("volume", "reset", "vol", "client.on-brick-down")
-    await_value("whether the mount reaches each brick again",
-                lambda: {brick["up"] for brick in cluster.mount.status()["bricks"]}, {True})
 
 
 def cut_off_node_is_noticed(cluster, prometheus):

@@ -99,6 +99,8 @@ class Monitored(Cluster):
             yield
         finally:
             run("nft", "delete table ip cut")
+        await_value("whether the mount reaches each brick again",
+                    lambda: {brick["up"] for brick in self.mount.status()["bricks"]}, {True})
 
     @contextlib.contextmanager
     def traffic(self):
