@@ -63,6 +63,26 @@ def await_mount_named(site: Site, machine: Machine, is_over=lambda: False) -> No
         time.sleep(POLL_S)
 
 
+def delete_oldest_snapshot(site: Site) -> None:
+    if site.snapshots:
+        site.cluster.voldctl("snapshot", "delete", f"{VOLUME}@{next(iter(site.snapshots))}")
+        site.cluster.look()
+        site.forget_unlisted_snapshots()
+
+
+def await_rebalance(site: Site) -> None:
+    """A mover waits while snapshots fill its brick, and asks for their deletion. REQUIRES: all faults have ended."""
+    def has_ended() -> bool:
+        task = site.cluster.task
+        if task.get("state") != "in progress":
+            return True
+        if any("Delete snapshots" in each["reason"] for mover in task["bricks"] for each in mover.get("waiting") or []):
+            delete_oldest_snapshot(site)
+        return False
+
+    site.cluster.await_state("the rebalance ends", has_ended)
+
+
 def follow_advice(site: Site, chance: random.Random) -> None:
     """Runs the commands that status advises, until it exits with 0. REQUIRES: all faults have ended."""
     followed: dict[str, float] = {}
@@ -75,10 +95,8 @@ def follow_advice(site: Site, chance: random.Random) -> None:
         if any("raise the limits" in each["mend"] for each in concerns):
             site.cluster.look()
             quota_lift(site, chance)
-        if any("delete the oldest" in each["mend"] for each in concerns) and site.snapshots:
-            site.cluster.voldctl("snapshot", "delete", f"{VOLUME}@{next(iter(site.snapshots))}")
-            site.cluster.look()
-            site.forget_unlisted_snapshots()
+        if any("delete the oldest" in each["mend"] for each in concerns):
+            delete_oldest_snapshot(site)
         for command in (command for each in concerns for command in ADVISED_COMMAND.findall(each["mend"])):
             if time.monotonic() >= followed.get(command, 0):
                 followed[command] = time.monotonic() + ADVICE_AGAIN_S

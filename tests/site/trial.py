@@ -22,7 +22,7 @@ from harness.checks import Failed, eventually, expect
 from planner import Pair, Planner, pairs_of
 from shapes import Action, Shape, save_list
 from state import Site
-from status_checks import follow_advice, watch_status
+from status_checks import await_rebalance, follow_advice, watch_status
 from table import ROWS, observe
 from verdicts import (check_bricks, check_list, check_no_crash, check_protection, check_quarantines, check_quotas,
                       check_tree)
@@ -148,7 +148,7 @@ class Trial:
         rows_snapshots.check_all(site)
         if "leaving" in site.conditions:
             rows_bricks.remove_brick_commit(site, chance)
-        site.cluster.await_state("the rebalance ends", lambda: site.cluster.task.get("state") != "in progress")
+        await_rebalance(site)
         self.look()
         while "old" in site.conditions:  # Status advises this too.
             rows_faults.update_server(site, chance)
