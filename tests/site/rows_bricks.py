@@ -90,10 +90,17 @@ def rebalance_start(site: Site, chance: random.Random) -> None:
     volume(site, chance, "rebalance", *chance.choice(("start", "start", "start force", "fix-layout start")).split())
 
 
+def waits_for_snapshots(site: Site) -> bool:
+    """A mover leaves some room for what snapshots keep, and so may wait before the test takes a disk for full."""
+    return any("Delete snapshots" in each["reason"]
+               for mover in site.cluster.task.get("bricks", []) for each in mover.get("waiting") or [])
+
+
 def has_stopped_moving(site: Site) -> bool:
     """The task has ended, or all that is left has to wait."""
     movers = site.cluster.task.get("bricks", [])
-    return site.cluster.task.get("state") != "in progress" or "full" in site.conditions and all(
+    may_wait = "full" in site.conditions or waits_for_snapshots(site)
+    return site.cluster.task.get("state") != "in progress" or may_wait and all(
         mover["state"] == "completed" or mover["waiting_count"] or mover["failures"] for mover in movers)
 
 

@@ -9,6 +9,7 @@ import time
 from cluster import BACKGROUND_S, POLL_MAX_S, POLL_S, VOLUME
 from harness.checks import Failed, eventually
 from machines import MOUNT_POINT, Machine
+from rows_bricks import waits_for_snapshots
 from rows_settings import quota_lift
 from state import Site
 
@@ -73,10 +74,9 @@ def delete_oldest_snapshot(site: Site) -> None:
 def await_rebalance(site: Site) -> None:
     """A mover waits while snapshots fill its brick, and asks for their deletion. REQUIRES: all faults have ended."""
     def has_ended() -> bool:
-        task = site.cluster.task
-        if task.get("state") != "in progress":
+        if site.cluster.task.get("state") != "in progress":
             return True
-        if any("Delete snapshots" in each["reason"] for mover in task["bricks"] for each in mover.get("waiting") or []):
+        if waits_for_snapshots(site):
             delete_oldest_snapshot(site)
         return False
 
