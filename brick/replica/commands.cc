@@ -9,7 +9,7 @@
 #include "brick/base/text/json_input.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/status.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

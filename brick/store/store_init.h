@@ -1,8 +1,8 @@
 #pragma once
 
 #include "brick/base/result.h"
-#include "brick/store/disk/map_document.h"
-#include "brick/store/disk/store_options.h"
+#include "brick/store/disk/state/map_document.h"
+#include "brick/store/disk/state/store_options.h"
 
 // What Store::init and Store::open share.
 namespace voldfs::store {

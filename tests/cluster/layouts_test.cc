@@ -8,8 +8,8 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/record.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/record.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "dht/route/backup_copies.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/steps.h"

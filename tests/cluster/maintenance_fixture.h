@@ -6,7 +6,7 @@
 
 #include <filesystem>
 
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "dht/repair/maintenance.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"

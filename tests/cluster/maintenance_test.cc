@@ -8,8 +8,8 @@
 #include <fstream>
 #include <thread>
 
-#include "brick/store/disk/record.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/record.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "dht/route/backup_copies.h"
 #include "tests/cluster/maintenance_fixture.h"
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/movers.h"
 #include "tests/lib/steps.h"

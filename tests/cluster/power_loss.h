@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "dht/repair/housework.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"

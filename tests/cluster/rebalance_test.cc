@@ -14,7 +14,7 @@
 #include <atomic>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
 #include "dht/repair/housework.h"

@@ -11,7 +11,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "brick/server/state/slot_file.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/wire/message.h"
 #include "tests/lib/private_directory.h"
 

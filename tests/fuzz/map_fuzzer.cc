@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "brick/store/disk/map_document.h"
+#include "brick/store/disk/state/map_document.h"
 #include "dht/map/volume_map.h"
 
 namespace {

@@ -12,16 +12,16 @@ from pathlib import Path
 # The calls that a file may make by itself, because they touch only what each replica keeps for itself.
 ALLOWED = {
     "server/net/listener.cc": "chmod mkdir unlink",  # the unix socket
-    "store/disk/boot.cc": "sync_file_system",
-    "store/disk/brick_directory.cc": "ftruncate openat pwrite",  # lock
-    "store/disk/keyring_files.cc": "unlinkat",
-    "store/disk/reserve.cc": "fallocate fsync ftruncate mkdirat mknodat openat unlinkat",
-    "store/disk/service_record.cc": "fsync ftruncate pwrite sync_file_system unlinkat utimensat",  # its own state
+    "store/disk/state/boot.cc": "sync_file_system",
+    "store/disk/state/brick_directory.cc": "ftruncate openat pwrite",  # lock
+    "store/disk/state/keyring_files.cc": "unlinkat",
+    "store/disk/space/reserve.cc": "fallocate fsync ftruncate mkdirat mknodat openat unlinkat",
+    "store/disk/state/service_record.cc": "fsync ftruncate pwrite sync_file_system unlinkat utimensat",  # its own state
     "store/store_init.cc": "futimens mkdirat unlinkat utimensat",  # before the brick is a replica
     "store/tables/damage_watch.cc": "msync",  # changed
 }
-IMPLEMENTATION = ("store/disk/disk.cc", "store/disk/disk.h", "store/disk/plain_disk.cc", "store/disk/plain_disk.h",
-                  "store/past/keeping_disk.h")
+IMPLEMENTATION = ("store/disk/calls/disk.cc", "store/disk/calls/disk.h", "store/disk/calls/plain_disk.cc",
+                  "store/disk/calls/plain_disk.h", "store/past/keeping_disk.h")
 
 MUTATING = re.compile(
     r"pwrite(v2?)?|f?truncate|(posix_)?fallocate|copy_file_range|sendfile|splice|creat|rmdir|remove_all"

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
 

@@ -13,7 +13,7 @@
 #include <sstream>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/lib/files.h"
 #include "tests/lib/programs.h"
 

@@ -10,8 +10,8 @@
 #include <map>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/handle.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/handles/handle.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tools/check/snapshots.h"
 
 namespace voldfs::check {

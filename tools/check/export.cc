@@ -17,7 +17,7 @@
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/sparse_file.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/entry/named_copy.h"
 #include "tools/check/attempts.h"
 #include "tools/check/names.h"

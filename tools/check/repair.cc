@@ -9,10 +9,10 @@
 #include <tuple>
 #include <utility>
 
-#include "brick/store/disk/boot.h"
-#include "brick/store/disk/quota_file.h"
+#include "brick/store/disk/state/boot.h"
+#include "brick/store/disk/state/quota_file.h"
 #include "brick/store/tables/damage_watch.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
 #include "tools/check/repair_pass.h"

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "brick/store/disk/id_folder.h"
+#include "brick/store/disk/handles/id_folder.h"
 #include "tools/check/directory_builder.h"
 
 // Repairs of directories: homes, sets and backups.

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tools/check/repair_pass.h"
 
 // Repairs of ids that several objects share, because somebody has copied one on the bricks with all its attributes.

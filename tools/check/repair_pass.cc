@@ -5,7 +5,7 @@
 
 #include <system_error>
 
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/handles/handle.h"
 
 namespace voldfs::check {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "brick/base/config/volume_options.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/directory_builder.h"
 #include "tools/check/placement.h"

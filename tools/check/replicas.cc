@@ -9,7 +9,7 @@
 #include "brick/replica/log/journal.h"
 #include "brick/replica/log/note_recovery.h"
 #include "brick/replica/tree/tree.h"
-#include "brick/store/disk/boot.h"
+#include "brick/store/disk/state/boot.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/compare.h"
 #include "tools/check/roster.h"

@@ -6,7 +6,7 @@
 #include <unordered_set>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::check {

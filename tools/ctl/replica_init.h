@@ -1,6 +1,6 @@
 #pragma once
 
-#include "brick/store/disk/store_options.h"
+#include "brick/store/disk/state/store_options.h"
 #include "tools/ctl/command.h"
 
 // voldctl brick init, for a replica.

@@ -34,7 +34,7 @@
 #include "brick/replica/replica.h"
 #include "brick/replica/role/setup.h"
 #include "brick/server/brick_server.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "dht/quota/quota_agent.h"
 #include "dht/rebalance/mover.h"
 #include "dht/repair/maintenance.h"

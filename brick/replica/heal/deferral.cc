@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "brick/replica/heal/limits.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::replica {
 namespace {

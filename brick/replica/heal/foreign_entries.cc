@@ -10,7 +10,7 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/tree_reading.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

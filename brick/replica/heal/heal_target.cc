@@ -10,7 +10,7 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch_applier.h"
 #include "brick/replica/log/change_log.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

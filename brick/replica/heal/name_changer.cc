@@ -8,7 +8,7 @@
 #include <list>
 
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/store/disk/write_room.h"
+#include "brick/store/disk/space/write_room.h"
 
 namespace voldfs::replica {
 

@@ -17,8 +17,8 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

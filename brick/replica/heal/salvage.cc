@@ -18,9 +18,9 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

@@ -10,7 +10,7 @@
 #include "brick/base/id.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

@@ -10,7 +10,7 @@
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/tree.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 

@@ -4,7 +4,7 @@
 
 #include "brick/replica/net/link.h"
 #include "brick/server/state/access_control.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 
 namespace voldfs::replica {
 

@@ -5,7 +5,7 @@
 #include <stop_token>
 
 #include "brick/server/state/access_control.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 
 namespace voldfs::replica {
 

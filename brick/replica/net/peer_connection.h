@@ -6,7 +6,7 @@
 
 #include "brick/client/connection.h"
 #include "brick/server/state/access_policy.h"
-#include "brick/store/disk/identity.h"
+#include "brick/store/disk/state/identity.h"
 
 namespace voldfs::replica {
 

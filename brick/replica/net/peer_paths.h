@@ -7,7 +7,7 @@
 #include "brick/base/background_thread.h"
 #include "brick/base/mutex.h"
 #include "brick/server/state/access_control.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 
 namespace voldfs::replica {
 

@@ -14,7 +14,7 @@
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/view/voter.h"
 #include "brick/server/state/access_control.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 
 namespace voldfs::replica {
 

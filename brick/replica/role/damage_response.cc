@@ -13,7 +13,7 @@
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/item_codec.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 namespace {

@@ -8,7 +8,7 @@
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/stream/stream_sender.h"
 #include "brick/replica/tree/lost_and_found.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

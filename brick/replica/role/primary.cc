@@ -6,7 +6,7 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/net/limits.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

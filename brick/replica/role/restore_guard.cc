@@ -12,7 +12,7 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/role/limits.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 namespace {

@@ -6,7 +6,7 @@
 #include <ctime>
 
 #include "brick/base/clock.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

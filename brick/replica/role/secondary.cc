@@ -9,7 +9,7 @@
 #include "brick/replica/role/dispute.h"
 #include "brick/replica/stream/copy_read.h"
 #include "brick/replica/tree/item_codec.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "brick/base/result.h"
-#include "brick/store/disk/store_options.h"
+#include "brick/store/disk/state/store_options.h"
 
 // Makes a directory a replica, or a plain brick again. No process may serve it meanwhile. Each step can be repeated
 // after a crash, because brick.json is written last.

@@ -9,7 +9,7 @@
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/verify/limits.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 namespace {

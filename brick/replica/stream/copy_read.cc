@@ -10,7 +10,7 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::replica {
 namespace {

@@ -15,8 +15,8 @@
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/store/disk/boot.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/state/boot.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

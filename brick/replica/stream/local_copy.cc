@@ -8,7 +8,7 @@
 
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

@@ -11,7 +11,7 @@
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/update_codec.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

@@ -13,9 +13,9 @@
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_notes.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/write_room.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/space/write_room.h"
 
 namespace voldfs::replica {
 namespace {

@@ -7,7 +7,7 @@
 #include <bit>
 
 #include "brick/replica/tree/key_map.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 

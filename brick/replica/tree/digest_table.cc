@@ -5,7 +5,7 @@
 
 #include <bit>
 
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 

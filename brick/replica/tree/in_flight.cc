@@ -5,7 +5,7 @@
 #include <atomic>
 
 #include "brick/replica/tree/limits.h"
-#include "brick/store/disk/mapped_file.h"
+#include "brick/store/disk/mapping/mapped_file.h"
 
 namespace voldfs::replica {
 

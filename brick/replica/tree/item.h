@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "brick/store/disk/inode_key.h"
+#include "brick/store/disk/calls/inode_key.h"
 
 namespace voldfs::replica {
 

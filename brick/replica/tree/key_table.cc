@@ -11,10 +11,10 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/system_call.h"
 #include "brick/replica/tree/limits.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/small_file.h"
-#include "brick/store/disk/write_room.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/calls/small_file.h"
+#include "brick/store/disk/space/write_room.h"
 
 namespace voldfs::replica {
 namespace {

@@ -1,7 +1,7 @@
 #include "brick/replica/tree/page_flusher.h"
 
 #include "brick/replica/tree/limits.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 
 namespace voldfs::replica {
 

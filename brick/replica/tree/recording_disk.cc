@@ -12,7 +12,7 @@
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/record_entries.h"
 #include "brick/replica/tree/record_inodes.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

@@ -7,7 +7,7 @@
 #include "brick/replica/tree/name_suspects.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 
 namespace voldfs::replica {
 

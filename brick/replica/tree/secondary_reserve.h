@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "brick/base/result.h"
-#include "brick/store/disk/reserve.h"
+#include "brick/store/disk/space/reserve.h"
 
 namespace voldfs::replica {
 

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "brick/store/disk/write_room.h"
+#include "brick/store/disk/space/write_room.h"
 
 namespace voldfs::replica {
 

@@ -19,7 +19,7 @@
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/low_io_priority.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

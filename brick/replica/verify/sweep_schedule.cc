@@ -13,7 +13,7 @@
 #include "brick/base/encoding.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/verify/limits.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::replica {
 namespace {

@@ -13,7 +13,7 @@
 #include "brick/server/net/session_join.h"
 #include "brick/server/ops/dispatch.h"
 #include "brick/server/state/limits.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 #include "brick/store/past/keeping_disk.h"
 #include "brick/store/tables/damage_watch.h"
 

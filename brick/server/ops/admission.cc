@@ -10,7 +10,7 @@
 #include "brick/store/ops/txn_commit.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 
 namespace voldfs::server {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <cstring>
 
-#include "brick/store/disk/attr.h"
+#include "brick/store/disk/attributes/attr.h"
 
 namespace voldfs::server {
 namespace {

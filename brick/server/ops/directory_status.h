@@ -6,7 +6,7 @@
 #include "brick/base/status/operation_metrics.h"
 #include "brick/base/status/status.h"
 #include "brick/server/state/access_control.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 
 namespace voldfs::server {
 

@@ -19,7 +19,7 @@
 #include "brick/server/ops/redo.h"
 #include "brick/server/state/limits.h"
 #include "brick/server/state/reserve_policy.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/open_files.h"

@@ -10,8 +10,8 @@
 #include <cstring>
 
 #include "brick/server/ops/beside_opens.h"
-#include "brick/store/disk/brick_directory.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/state/brick_directory.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/pins.h"
 #include "brick/store/tables/quota_ledger.h"

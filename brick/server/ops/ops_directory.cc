@@ -8,7 +8,7 @@
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/frame.h"
 
 // Operations on directories themselves: making, removing, copies on other bricks, records.

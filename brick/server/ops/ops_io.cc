@@ -10,7 +10,7 @@
 #include "brick/server/ops/quota_rules.h"
 #include "brick/server/ops/slot_recovery.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/object_io.h"
 #include "brick/store/ops/object_attr.h"

@@ -9,7 +9,7 @@
 #include "brick/server/ops/ops_object.h"
 #include "brick/server/ops/quota_border.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_remove.h"

@@ -9,7 +9,7 @@
 #include "brick/base/release.h"
 #include "brick/server/ops/directory_status.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/open_files.h"
 

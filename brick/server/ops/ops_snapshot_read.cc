@@ -1,6 +1,6 @@
 #include "brick/server/ops/ops_snapshot.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/listings.h"
 #include "brick/store/past/view.h"
 

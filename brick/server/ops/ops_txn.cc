@@ -4,7 +4,7 @@
 #include "brick/server/ops/ops_name.h"
 #include "brick/server/ops/quota_border.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/wire/steps.h"

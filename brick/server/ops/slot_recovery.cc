@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "brick/server/ops/redo.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/ops/directory_make.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/ops/names_rename.h"
 #include "brick/store/entry/object.h"
@@ -26,7 +26,7 @@
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/op_info.h"
 
 // What became of operations that a kill cut: the id at the name, or that it is no longer there, tells. Runs alone,

@@ -3,7 +3,7 @@
 #include "brick/base/clock.h"
 #include "brick/server/ops/step_call.h"
 #include "brick/server/state/sessions.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/store/ops/directory_remove.h"

@@ -12,7 +12,7 @@
 #include "brick/server/ops/keeping_rules.h"
 #include "brick/server/ops/lease_effects.h"
 #include "brick/server/ops/quota_rules.h"
-#include "brick/store/disk/write_room.h"
+#include "brick/store/disk/space/write_room.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/wire/hints.h"
 

@@ -7,8 +7,8 @@
 #include <string>
 
 #include "brick/server/state/access_policy.h"
-#include "brick/store/disk/brick_directory.h"
-#include "brick/store/disk/keyring_files.h"
+#include "brick/store/disk/state/brick_directory.h"
+#include "brick/store/disk/state/keyring_files.h"
 
 namespace voldfs::server {
 

@@ -8,7 +8,7 @@
 
 #include "brick/base/config/address_list.h"
 #include "brick/base/config/keyring.h"
-#include "brick/store/disk/map_document.h"
+#include "brick/store/disk/state/map_document.h"
 
 namespace voldfs::server {
 

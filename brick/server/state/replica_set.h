@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "brick/base/id.h"
-#include "brick/store/disk/inode_key.h"
-#include "brick/store/disk/room.h"
+#include "brick/store/disk/calls/inode_key.h"
+#include "brick/store/disk/space/room.h"
 
 namespace voldfs::server {
 

@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::server {

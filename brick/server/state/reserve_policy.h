@@ -2,7 +2,7 @@
 
 #include "brick/base/result.h"
 #include "brick/server/state/operation.h"
-#include "brick/store/disk/reserve.h"
+#include "brick/store/disk/space/reserve.h"
 #include <functional>
 
 namespace voldfs::server {

@@ -10,7 +10,7 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/server/state/limits.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/tables/subdirectories.h"

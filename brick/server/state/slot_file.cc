@@ -9,8 +9,8 @@
 #include <cstring>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/mapped_file.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/mapping/mapped_file.h"
 #include "brick/wire/frame.h"
 
 namespace voldfs::server {

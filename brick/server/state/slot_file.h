@@ -10,7 +10,7 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/server/state/operation.h"
-#include "brick/store/disk/mapped_writer.h"
+#include "brick/store/disk/mapping/mapped_writer.h"
 
 // What a session remembers beyond the brick's death: `sessions/N` of disk-format.md, mapped.
 namespace voldfs::server {

@@ -4,7 +4,7 @@
 
 #include "brick/base/status/status.h"
 #include "brick/server/state/reserve_policy.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/small_file.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/recovery.h"
 

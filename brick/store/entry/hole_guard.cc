@@ -10,11 +10,11 @@
 
 #include "brick/base/disk/extents.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/holes.h"
-#include "brick/store/disk/magic_link.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/space/holes.h"
+#include "brick/store/disk/calls/magic_link.h"
+#include "brick/store/disk/calls/small_file.h"
 #include "brick/store/tables/counted_inode.h"
 
 namespace voldfs::store {

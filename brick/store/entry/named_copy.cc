@@ -7,10 +7,10 @@
 #include <cerrno>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::store {
 

@@ -3,8 +3,8 @@
 #include <string>
 
 #include "brick/base/result.h"
-#include "brick/store/disk/entry_marks.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/entry_marks.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/tables/directories.h"
 
 // A directory's name may lead, at its authority, to a home on another brick. A stub says so, or, where the directory

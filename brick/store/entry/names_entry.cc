@@ -8,16 +8,16 @@
 
 #include <array>
 
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/handle.h"
-#include "brick/store/disk/kept_ctime.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/handles/handle.h"
+#include "brick/store/disk/attributes/kept_ctime.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/message.h"
 #include "brick/wire/status.h"
 

@@ -6,8 +6,8 @@
 #include <string_view>
 
 #include "brick/base/result.h"
-#include "brick/store/disk/entry_marks.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/entry_marks.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/tables/directories.h"
 #include "brick/wire/message.h"
 #include "brick/wire/ops.h"

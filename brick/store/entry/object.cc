@@ -2,10 +2,10 @@
 
 #include <fcntl.h>
 
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -9,8 +9,8 @@
 #include <climits>
 #include <optional>
 
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"

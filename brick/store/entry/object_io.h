@@ -3,7 +3,7 @@
 #include <functional>
 #include <span>
 
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/entry/object.h"
 
 // The data of files. Plain system calls of the calling thread: for one request at a time they are as fast as a ring

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"

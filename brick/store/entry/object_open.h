@@ -1,6 +1,6 @@
 #pragma once
 
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/entry/object.h"
 
 namespace voldfs::store {

@@ -1,8 +1,8 @@
 #include "brick/store/entry/quota_labels.h"
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/kept_ctime.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/kept_ctime.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/tables/store.h"
 #include "brick/wire/status.h"
 

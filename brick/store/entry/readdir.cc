@@ -13,16 +13,16 @@
 #include <shared_mutex>
 #include <string>
 
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/boot.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/state/boot.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/name_snapshots.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/entry/names_entry.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::store {
 namespace {

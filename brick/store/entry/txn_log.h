@@ -3,7 +3,7 @@
 #include <functional>
 
 #include "brick/base/result.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 
 namespace voldfs::store {
 

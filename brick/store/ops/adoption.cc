@@ -5,15 +5,15 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/keep_times.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/attributes/keep_times.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_create.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -5,13 +5,13 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/message.h"
 #include "brick/wire/status.h"
 

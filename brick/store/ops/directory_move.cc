@@ -8,10 +8,10 @@
 #include <optional>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/ops/directory_remove.h"
-#include "brick/store/disk/keep_times.h"
+#include "brick/store/disk/attributes/keep_times.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/ops/names_create.h"
@@ -19,7 +19,7 @@
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/tables/subdirectories.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -6,10 +6,10 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/keep_times.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/attributes/keep_times.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/names_create.h"

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "brick/base/disk/exists_at.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
@@ -17,7 +17,7 @@
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

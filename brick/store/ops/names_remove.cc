@@ -5,11 +5,11 @@
 #include <unistd.h>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/keep_times.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/attributes/keep_times.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/entry/txn_log.h"

@@ -6,8 +6,8 @@
 #include <optional>
 #include <utility>
 
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_move.h"
@@ -18,7 +18,7 @@
 #include "brick/store/ops/names_remove.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -11,12 +11,12 @@
 #include <climits>
 #include <cstdio>
 
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/statx.h"
 
 namespace voldfs::store {

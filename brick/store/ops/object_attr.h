@@ -5,7 +5,7 @@
 #include <span>
 #include <string_view>
 
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/entry/object.h"
 
 // Changes of what an object carries beside its data. Those of a directory are counted at its home; at another

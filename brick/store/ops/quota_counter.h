@@ -2,7 +2,7 @@
 
 #include "brick/base/background_thread.h"
 #include "brick/base/disk/pacer.h"
-#include "brick/store/disk/quota_file.h"
+#include "brick/store/disk/state/quota_file.h"
 #include "brick/store/tables/quota_ledger.h"
 
 namespace voldfs::store {

@@ -9,11 +9,11 @@
 #include <utility>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/store/disk/brick_directory.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/kept_ctime.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/state/brick_directory.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/attributes/kept_ctime.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/ops/names_create.h"

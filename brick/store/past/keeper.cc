@@ -3,9 +3,9 @@
 #include <fcntl.h>
 
 #include "brick/base/disk/exists_at.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/kept_id.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/attributes/kept_id.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/trim.h"
 #include "brick/store/past/quota_limits.h"

@@ -4,9 +4,9 @@
 #include <sys/uio.h>
 
 #include "brick/base/system_call.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/kept_id.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/attributes/kept_id.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/past/recovery.h"
 #include "brick/wire/status.h"
 

@@ -8,9 +8,9 @@
 
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/past/list_file.h"
 #include "brick/store/past/record_index.h"
 #include "brick/store/past/records.h"

@@ -3,8 +3,8 @@
 #include <fcntl.h>
 #include <xxhash.h>
 
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/write_room.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/space/write_room.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::store::past {

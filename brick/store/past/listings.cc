@@ -2,7 +2,7 @@
 
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/record_index.h"
 #include "brick/store/past/records.h"
 

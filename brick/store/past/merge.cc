@@ -7,7 +7,7 @@
 #include "brick/base/check.h"
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/past/records.h"
 #include "brick/store/past/trim.h"
 #include "brick/wire/steps.h"

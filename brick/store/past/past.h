@@ -1,8 +1,8 @@
 #pragma once
 
-#include "brick/store/disk/brick_directory.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/state/brick_directory.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/past/id_locks.h"
 #include "brick/store/past/layers.h"
 #include "brick/store/past/name_hints.h"

@@ -12,8 +12,8 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/sparse_file.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/keeper.h"
 #include "brick/wire/status.h"
 

@@ -7,7 +7,7 @@
 #include <iterator>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::store::past {

@@ -5,7 +5,7 @@
 #include <tuple>
 
 #include "brick/base/disk/exists_at.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/past/keeper.h"
 
 namespace voldfs::store::past {

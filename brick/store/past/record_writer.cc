@@ -2,9 +2,9 @@
 
 #include <fcntl.h>
 
-#include "brick/store/disk/boot.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/state/boot.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::store::past {

@@ -6,7 +6,7 @@
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 
 // The paths and the values of the records in `.voldfs/past` (disk-format.md, "Snapshots"). Paths are relative to `dot`,
 // a descriptor of `.voldfs`. A malformed value is EBADMSG. Any thread.

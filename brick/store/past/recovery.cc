@@ -5,9 +5,9 @@
 #include <unordered_map>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/kept_id.h"
-#include "brick/store/disk/reserve.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/attributes/kept_id.h"
+#include "brick/store/disk/space/reserve.h"
+#include "brick/store/disk/calls/small_file.h"
 #include "brick/store/past/keeper.h"
 #include "brick/store/past/pieces.h"
 

@@ -3,10 +3,10 @@
 #include <fcntl.h>
 
 #include "brick/base/disk/exists_at.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/kept_id.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/attributes/kept_id.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/past/keeper.h"
 #include "brick/store/tables/counted_inode.h"

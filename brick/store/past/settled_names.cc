@@ -1,6 +1,6 @@
 #include "brick/store/past/settled_names.h"
 
-#include "brick/store/disk/entry_marks.h"
+#include "brick/store/disk/attributes/entry_marks.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/store/past/records.h"
 #include "brick/store/tables/directories.h"

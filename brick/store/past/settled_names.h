@@ -1,6 +1,6 @@
 #pragma once
 
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/past/past.h"
 #include "brick/store/tables/store.h"
 

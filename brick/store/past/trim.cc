@@ -8,7 +8,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/lease_probe.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/disk.h"
 
 namespace voldfs::store::past {
 namespace {

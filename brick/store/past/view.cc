@@ -3,8 +3,8 @@
 #include <fcntl.h>
 
 #include "brick/base/disk/sparse_file.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/keeper.h"
 #include "brick/store/past/history.h"
 #include "brick/wire/status.h"

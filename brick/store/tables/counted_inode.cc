@@ -4,13 +4,13 @@
 
 #include <array>
 
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/holes.h"
-#include "brick/store/disk/kept_id.h"
-#include "brick/store/disk/magic_link.h"
-#include "brick/store/disk/record.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/space/holes.h"
+#include "brick/store/disk/attributes/kept_id.h"
+#include "brick/store/disk/calls/magic_link.h"
+#include "brick/store/disk/attributes/record.h"
+#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::store {
 namespace {

@@ -15,7 +15,7 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/fair_shared_mutex.h"
+#include "brick/store/disk/calls/fair_shared_mutex.h"
 #include "brick/store/tables/tombstones.h"
 #include "brick/store/tables/unreadable_paths.h"
 #include "brick/wire/types.h"

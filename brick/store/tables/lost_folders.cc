@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "brick/base/disk/exists_at.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 

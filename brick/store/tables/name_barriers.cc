@@ -1,7 +1,7 @@
 #include "brick/store/tables/name_barriers.h"
 
 #include "brick/base/clock.h"
-#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/state/brick_directory.h"
 #include "brick/wire/steps.h"
 
 namespace voldfs::store {

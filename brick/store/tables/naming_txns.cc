@@ -8,7 +8,7 @@
 #include <iterator>
 #include <utility>
 
-#include "brick/store/disk/mapped_file.h"
+#include "brick/store/disk/mapping/mapped_file.h"
 
 namespace voldfs::store {
 

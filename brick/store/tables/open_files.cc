@@ -9,11 +9,11 @@
 #include <cstring>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/magic_link.h"
-#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/calls/magic_link.h"
+#include "brick/store/disk/calls/small_file.h"
 #include "brick/store/tables/linked_labels.h"
 #include "brick/wire/open_flags.h"
 #include "brick/wire/status.h"

@@ -13,7 +13,7 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/shared_descriptor.h"
+#include "brick/store/disk/calls/shared_descriptor.h"
 
 namespace voldfs::store {
 

@@ -3,8 +3,8 @@
 #include <fcntl.h>
 
 #include "brick/base/disk/lease_probe.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/handle.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -9,7 +9,7 @@
 #include <unordered_set>
 
 #include "brick/base/config/quota_table.h"
-#include "brick/store/disk/fair_shared_mutex.h"
+#include "brick/store/disk/calls/fair_shared_mutex.h"
 #include "brick/store/tables/inode_set.h"
 #include "brick/store/tables/label_audit.h"
 #include "brick/store/tables/quota_nesting.h"

@@ -6,7 +6,7 @@
 #include <cstring>
 #include <iterator>
 
-#include "brick/store/disk/mapped_file.h"
+#include "brick/store/disk/mapping/mapped_file.h"
 
 namespace voldfs::store {
 namespace {

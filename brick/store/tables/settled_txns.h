@@ -6,7 +6,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/result.h"
-#include "brick/store/disk/mapped_writer.h"
+#include "brick/store/disk/mapping/mapped_writer.h"
 
 namespace voldfs::store {
 

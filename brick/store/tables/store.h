@@ -14,10 +14,10 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/identity.h"
-#include "brick/store/disk/map_document.h"
-#include "brick/store/disk/room.h"
-#include "brick/store/disk/store_options.h"
+#include "brick/store/disk/state/identity.h"
+#include "brick/store/disk/state/map_document.h"
+#include "brick/store/disk/space/room.h"
+#include "brick/store/disk/state/store_options.h"
 #include "brick/wire/types.h"
 
 // One brick's directory, as disk-format.md describes it. The operations on it are in files of their own

@@ -7,10 +7,10 @@
 #include <memory>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/entry_marks.h"
-#include "brick/store/disk/record.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/attributes/entry_marks.h"
+#include "brick/store/disk/attributes/record.h"
+#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::store {
 namespace {

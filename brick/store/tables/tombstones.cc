@@ -7,8 +7,8 @@
 
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

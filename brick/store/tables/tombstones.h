@@ -4,7 +4,7 @@
 #include <mutex>
 
 #include "brick/base/result.h"
-#include "brick/store/disk/id_folder.h"
+#include "brick/store/disk/handles/id_folder.h"
 
 namespace voldfs::store {
 

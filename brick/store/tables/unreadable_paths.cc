@@ -11,8 +11,8 @@
 #include "brick/base/disk/pacer.h"
 #include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/magic_link.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/magic_link.h"
 
 namespace voldfs::store {
 namespace {

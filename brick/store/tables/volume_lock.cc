@@ -4,8 +4,8 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
-#include "brick/store/disk/disk.h"
-#include "brick/store/disk/service_record.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/state/service_record.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -9,8 +9,8 @@
 #include <fstream>
 #include <thread>
 
-#include "brick/store/disk/record.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/record.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/lib/managed_volume.h"
 
 // Every option that there is takes effect on bricks that run and on mounts that are mounted, within moments.

@@ -15,7 +15,7 @@
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
 #include "brick/server/brick_server.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/wire/status.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/loopback.h"

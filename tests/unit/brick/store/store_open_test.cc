@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/handle.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/handles/handle.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 #include "tests/lib/failing_call.h"

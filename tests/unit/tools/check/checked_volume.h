@@ -9,10 +9,10 @@
 #include <functional>
 #include <iterator>
 
-#include "brick/store/disk/handle.h"
-#include "brick/store/disk/record.h"
+#include "brick/store/disk/handles/handle.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"

@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/list_file.h"
 #include "brick/store/past/records.h"
 #include "tests/unit/tools/check/checked_volume.h"

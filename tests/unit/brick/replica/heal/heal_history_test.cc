@@ -6,7 +6,7 @@
 #include "brick/base/disk/xattr_names.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/key_map.h"
-#include "brick/store/disk/magic_link.h"
+#include "brick/store/disk/calls/magic_link.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 #include "tests/unit/brick/replica/tree/random_changes.h"

@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "brick/replica/tree/name_suspects.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 
 namespace voldfs::replica {

@@ -1,6 +1,6 @@
 #include <set>
 
-#include "brick/store/disk/service_record.h"
+#include "brick/store/disk/state/service_record.h"
 #include "brick/store/tables/name_snapshots.h"
 #include "tests/lib/machine.h"
 #include "tests/unit/brick/replica/net/gateway_fixture.h"

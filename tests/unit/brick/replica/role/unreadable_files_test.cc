@@ -6,7 +6,7 @@
 
 #include "brick/replica/heal/quarantine.h"
 #include "brick/replica/role/setup.h"
-#include "brick/store/disk/service_record.h"
+#include "brick/store/disk/state/service_record.h"
 #include "tests/lib/private_directory.h"
 
 // What a brick cannot read at its start is not absent. A symbolic link to itself stands in for a bad sector.

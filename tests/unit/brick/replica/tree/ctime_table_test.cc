@@ -3,8 +3,8 @@
 #include <filesystem>
 
 #include "brick/replica/tree/recording_disk.h"
-#include "brick/store/disk/attr.h"
-#include "brick/store/disk/kept_ctime.h"
+#include "brick/store/disk/attributes/attr.h"
+#include "brick/store/disk/attributes/kept_ctime.h"
 #include "tests/lib/eventually.h"
 #include "tests/unit/brick/replica/tree/test_tree.h"
 

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "brick/replica/tree/inode_state.h"
-#include "brick/store/disk/credentials.h"
-#include "brick/store/disk/disk.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 
 namespace voldfs::replica {
 

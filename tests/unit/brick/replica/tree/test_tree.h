@@ -16,7 +16,7 @@
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
-#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "tests/lib/private_directory.h"
 
 namespace voldfs::replica {

@@ -8,7 +8,7 @@
 
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/page_flusher.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/replica/tree/test_tree.h"
 

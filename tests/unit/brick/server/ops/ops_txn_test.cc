@@ -1,7 +1,7 @@
 #include <filesystem>
 
 #include "brick/store/entry/txn_log.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/server/names_fixture.h"
 

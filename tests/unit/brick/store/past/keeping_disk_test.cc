@@ -1,4 +1,4 @@
-#include "brick/store/disk/plain_disk.h"
+#include "brick/store/disk/calls/plain_disk.h"
 #include "brick/store/past/keeping_disk.h"
 
 #include <fmt/format.h>
@@ -11,7 +11,7 @@
 #include <random>
 
 #include "brick/base/disk/listing.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/past/listings.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/recovery.h"

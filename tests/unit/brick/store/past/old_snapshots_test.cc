@@ -8,8 +8,8 @@
 #include <random>
 #include <set>
 
-#include "brick/store/disk/xattr.h"
-#include "brick/store/disk/plain_disk.h"
+#include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/plain_disk.h"
 #include "brick/store/past/keeping_disk.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/record_index.h"

@@ -5,7 +5,7 @@
 
 #include <thread>
 
-#include "brick/store/disk/attr.h"
+#include "brick/store/disk/attributes/attr.h"
 #include "brick/wire/status.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 

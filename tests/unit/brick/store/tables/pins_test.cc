@@ -8,8 +8,8 @@
 #include <atomic>
 #include <thread>
 
-#include "brick/store/disk/handle.h"
-#include "brick/store/disk/xattr.h"
+#include "brick/store/disk/handles/handle.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 
 namespace voldfs::store {
