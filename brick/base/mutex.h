@@ -29,6 +29,9 @@ enum class LockLevel : uint8_t {
   kLog,
   kAboveLeaf,
   kLeaf,
+  // The order of such a lock is not checked at run time. It is for locks that nest with those of the first release,
+  // which have no level. A comment at the lock says which others may be taken while it is held.
+  kUnordered,
 };
 
 // Aborts if the calling thread holds a lock that must come after this one.
@@ -39,20 +42,22 @@ template <LockLevel kLevel>
 class CheckedMutex {
  public:
   void lock() {
-    note_locking(kLevel, this);
+    if constexpr (kIsChecked) note_locking(kLevel, this);
     mutex_.lock();
   }
   bool try_lock() {
     if (!mutex_.try_lock()) return false;
-    note_locking(kLevel, this);
+    if constexpr (kIsChecked) note_locking(kLevel, this);
     return true;
   }
   void unlock() {
-    note_unlocked(this);
+    if constexpr (kIsChecked) note_unlocked(this);
     mutex_.unlock();
   }
 
  private:
+  static constexpr bool kIsChecked = kLevel != LockLevel::kUnordered;
+
   std::mutex mutex_;
 };
 
