@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <condition_variable>
 #include <ctime>
-#include <mutex>
 #include <random>
 
 #include "brick/base/clock.h"
 #include "brick/base/config/snapshot_schedule.h"
+#include "brick/base/mutex.h"
 #include "brick/base/text/user_text.h"
 #include "dht/snapshot/control.h"
 #include "dht/snapshot/control_calls.h"
@@ -32,8 +32,8 @@ class TakePauses {
     std::random_device random;
     const int64_t pause_ms = std::uniform_int_distribution(longest_ms_ / 2, longest_ms_)(random);
     longest_ms_ = std::min(2 * longest_ms_, kTakePauseMaxMs);
-    std::mutex mutex;
-    std::unique_lock lock(mutex);
+    Mutex<LockLevel::kLeaf> mutex;  // Only the interruptible sleep below requires it.
+    MutexLock lock(mutex);
     return !std::condition_variable_any().wait_for(lock, stop_, std::chrono::milliseconds(std::min(pause_ms, left_ms)),
                                                    [this] { return stop_.stop_requested(); });
   }

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <initializer_list>
-#include <mutex>
 
 namespace voldfs::fuse {
 namespace {
@@ -44,14 +43,14 @@ uint64_t SnapshotNode::node_number() const {
 }
 
 std::shared_ptr<const SnapshotNode> SnapshotNodes::search(uint64_t number) const {
-  const std::shared_lock lock(mutex_);
+  const ReaderLock lock(mutex_);
   const auto found = nodes_.find(number);
   return found == nodes_.end() ? nullptr : found->second.node;
 }
 
 uint64_t SnapshotNodes::count(uint64_t number, const SnapshotNode& node) {
   auto fresh = std::make_shared<const SnapshotNode>(node);
-  const std::lock_guard lock(mutex_);
+  const WriterLock lock(mutex_);
   Counted& counted = nodes_[number];
   counted.node.swap(fresh);
   size_ = nodes_.size();
@@ -61,7 +60,7 @@ uint64_t SnapshotNodes::count(uint64_t number, const SnapshotNode& node) {
 bool SnapshotNodes::forget(uint64_t number, uint64_t lookups) {
   const auto node = find(number);  // ends outside of the lock, and perhaps a live node with it
   if (!node) return false;
-  const std::lock_guard lock(mutex_);
+  const WriterLock lock(mutex_);
   uint64_t& left = nodes_[number].lookups;
   left -= std::min(left, lookups);
   if (left == 0) nodes_.erase(number);
@@ -70,7 +69,7 @@ bool SnapshotNodes::forget(uint64_t number, uint64_t lookups) {
 }
 
 std::vector<uint64_t> SnapshotNodes::numbers() const {
-  const std::shared_lock lock(mutex_);
+  const ReaderLock lock(mutex_);
   std::vector<uint64_t> all;
   all.reserve(nodes_.size());
   for (const auto& [number, counted] : nodes_) all.push_back(number);
@@ -78,7 +77,7 @@ std::vector<uint64_t> SnapshotNodes::numbers() const {
 }
 
 std::vector<uint64_t> SnapshotNodes::some_files(size_t max) const {
-  const std::shared_lock lock(mutex_);
+  const ReaderLock lock(mutex_);
   std::vector<uint64_t> files;
   for (auto each = nodes_.begin(); each != nodes_.end() && files.size() < max; ++each)
     if (each->second.node->object.type == wire::ObjectType::kFile) files.push_back(each->first);

@@ -3,10 +3,10 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <shared_mutex>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "dht/snapshot/reader.h"
 
 namespace voldfs::fuse {
@@ -72,9 +72,9 @@ class SnapshotNodes {
   std::shared_ptr<const SnapshotNode> search(uint64_t number) const;
 
   std::atomic<size_t> size_ = 0;
-  mutable std::shared_mutex mutex_;  // a leaf; guards all below
-  std::unordered_map<uint64_t, Counted> nodes_;
-  uint64_t added_ = 0;
+  mutable SharedMutex mutex_;  // No other lock is taken while this one is held.
+  std::unordered_map<uint64_t, Counted> nodes_ GUARDED_BY(mutex_);
+  uint64_t added_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::fuse

@@ -77,11 +77,11 @@ bool Snapshots::are_browsable() const {
 }
 
 Result<std::shared_ptr<const SnapshotList>> Snapshots::list(int64_t age_max_ms, const dht::Caller& caller) {
-  if (const std::lock_guard lock(mutex_); list_ && boottime_ms() - listed_ms_ < age_max_ms) return list_;
+  if (const MutexLock lock(mutex_); list_ && boottime_ms() - listed_ms_ < age_max_ms) return list_;
   dht::Components& parts = volume_.components();
   auto fresh = dht::SnapshotReader::list_snapshots(parts.topology, parts.rpc, caller);
   if (!fresh) return fail(fresh.error());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (list_) fresh->merge(*list_);  // the brick that knew most may be down now
   list_time_ = time_of_list(*fresh, list_.get(), list_time_);
   list_ = std::make_shared<const SnapshotList>(std::move(*fresh));
@@ -154,7 +154,7 @@ Result<wire::Attr> Snapshots::attributes(const SnapshotNode& node, const dht::Ca
   wire::Attr attr = node.object.attr;
   if (node.snaps_of) {
     if (const auto all = list(kSnapshotNewsMs, caller); !all) return fail(all.error());
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto seconds = std::chrono::floor<std::chrono::seconds>(list_time_);
     attr.mode = S_IFDIR | 0555;
     attr.nlink = 1;  // to find(1): the subdirectories are not counted

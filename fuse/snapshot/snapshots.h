@@ -4,10 +4,10 @@
 #include <chrono>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 
+#include "brick/base/mutex.h"
 #include "dht/volume.h"
 #include "fuse/snapshot/snapshot_locks.h"
 #include "fuse/snapshot/snapshot_nodes.h"
@@ -61,10 +61,10 @@ class Snapshots {
   const Id root_;
   const bool is_exported_;
   std::atomic<uint64_t> opens_ = 0;
-  std::mutex mutex_;  // a leaf; guards all below
-  std::shared_ptr<const SnapshotList> list_;
-  int64_t listed_ms_ = 0;
-  std::chrono::nanoseconds list_time_{};  // of `.snaps`, since 1970
+  Mutex<LockLevel::kLeaf> mutex_;
+  std::shared_ptr<const SnapshotList> list_ GUARDED_BY(mutex_);
+  int64_t listed_ms_ GUARDED_BY(mutex_) = 0;
+  std::chrono::nanoseconds list_time_ GUARDED_BY(mutex_){};  // The timestamp that `.snaps` shows, since 1970.
 };
 
 }  // namespace voldfs::fuse
