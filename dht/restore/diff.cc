@@ -16,11 +16,11 @@ std::vector<Difference> list_differences(const ChangedTrees& trees, const TreeMa
     list.push_back({kind, tree.at(name).type, tree.path_of(name), std::move(old_path)});
   };
   std::multimap<Id, TreeName> gained;
-  for (const TreeName& name : match.surplus) gained.emplace(trees.newer.at(name).id(), name);
+  for (const TreeName& name : match.extra) gained.emplace(trees.newer.at(name).id(), name);
   std::vector<TreeName> lost;
   for (const TreeName& name : match.missing) {
-    const auto twin = match.twins.find(trees.older.at(name).id());
-    const auto renamed = twin == match.twins.end() ? gained.end() : gained.find(twin->second);
+    const auto counterpart = match.counterparts.find(trees.older.at(name).id());
+    const auto renamed = counterpart == match.counterparts.end() ? gained.end() : gained.find(counterpart->second);
     if (renamed == gained.end()) {
       lost.push_back(name);
       continue;
@@ -37,7 +37,7 @@ std::vector<Difference> list_differences(const ChangedTrees& trees, const TreeMa
     else add(DifferenceKind::kRemoved, name);
   }
   for (const Id& id : match.modified) {
-    const std::vector<TreeName>& names = trees.newer.names_of(match.twins.at(id));
+    const std::vector<TreeName>& names = trees.newer.names_of(match.counterparts.at(id));
     modified.insert(std::ranges::min(names, {}, [&](const TreeName& name) { return added.contains(name); }));
   }
   for (const TreeName& name : added) add(DifferenceKind::kAdded, name);
@@ -52,7 +52,7 @@ Explained<std::vector<Difference>> diff_snapshots(Volume& volume, const Snapshot
                                                   const DiffProgress& progress) {
   const auto pair = SnapshotPair::open(volume, older, newer);
   if (!pair) return explain(pair.error());
-  StepCount steps{[&](const StepCount& count) {
+  ProgressCounter steps{[&](const ProgressCounter& count) {
     if (progress) progress(count.done, count.total);
     return true;
   }};

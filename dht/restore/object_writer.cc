@@ -37,9 +37,9 @@ class DataWriter {
     if (live_.attr.size > size)
       if (auto cut = set_size(); !cut) return cut;
     if (auto freed = free_if_copied_on_write(*ranges); !freed) return freed;
-    const auto written = for_each_piece(
+    const auto written = for_each_chunk(
         *ranges, [this](uint64_t offset) { return next_data(offset); },
-        [this](wire::Range piece) { return write_piece(piece); });
+        [this](wire::Range chunk) { return write_chunk(chunk); });
     if (!written) return written;
     if (live_.attr.size < size)
       if (auto grown = set_size(); !grown) return grown;
@@ -61,13 +61,13 @@ class DataWriter {
     std::erase_if(ranges, [&](const wire::Range& range) { return range.offset >= common; });
     uint64_t bytes = 0;
     for (wire::Range& range : ranges) bytes += range.size = std::min(range.size, common - range.offset);
-    if (job_.match.twins.contains(source_.id())) {
+    if (job_.match.counterparts.contains(source_.id())) {
       const auto rewritten = job_.files.rewritten.find(source_.id());
       bytes = rewritten == job_.files.rewritten.end() ? 0 : rewritten->second;
     }
     if (bytes <= kSmallCopyBytes) return {};
     const SubvolumeId brick = live_.node->location().brick;
-    const auto disk = job_.space_of(brick);
+    const auto disk = job_.statfs_of(brick);
     if (!disk) return fail(disk.error());
     if (disk->files != 0 || disk->blocks_available > disk->reserve_blocks + 3 * bytes / disk->block_size) return {};
     has_changed_ = true;
@@ -101,24 +101,24 @@ class DataWriter {
     return differs || offset >= live_.attr.size ? Action::kWrite : Action::kNone;
   }
 
-  Result<void> write_piece(wire::Range piece) {
-    const auto data = read_piece(job_.pair.older, source_, piece);
+  Result<void> write_chunk(wire::Range chunk) {
+    const auto data = read_chunk(job_.pair.older, source_, chunk);
     if (!data) return fail(data.error());
     const std::span<const std::byte> wanted = *data;
-    std::vector<std::byte> live(piece.size);
-    if (piece.offset < live_.attr.size)
-      if (const auto read = job_.volume.read(file_, piece.offset, live, kAsRoot); !read) return fail(read.error());
-    for (size_t begin = 0, end = 0; begin < piece.size; begin = end) {
+    std::vector<std::byte> live(chunk.size);
+    if (chunk.offset < live_.attr.size)
+      if (const auto read = job_.volume.read(file_, chunk.offset, live, kAsRoot); !read) return fail(read.error());
+    for (size_t begin = 0, end = 0; begin < chunk.size; begin = end) {
       Action action = Action::kNone;
-      while (end < piece.size) {
-        const size_t size = std::min(piece.size - end, kHoleBytes - (piece.offset + end) % kHoleBytes);
-        const Action next = action_for(piece.offset + end, wanted.subspan(end, size), &live[end]);
+      while (end < chunk.size) {
+        const size_t size = std::min(chunk.size - end, kHoleBytes - (chunk.offset + end) % kHoleBytes);
+        const Action next = action_for(chunk.offset + end, wanted.subspan(end, size), &live[end]);
         if (end > begin && next != action) break;
         action = next, end += size;
       }
       if (action == Action::kNone) continue;
       const auto run = wanted.subspan(begin, end - begin);
-      const auto done = action == Action::kWrite ? put(piece.offset + begin, run) : punch(piece.offset + begin, run);
+      const auto done = action == Action::kWrite ? put(chunk.offset + begin, run) : punch(chunk.offset + begin, run);
       if (!done) return done;
     }
     return job_.steps.advance(0);
@@ -197,19 +197,19 @@ Result<void> write_attributes(const RestoreJob& job, const SnapshotObject& objec
 }
 
 // Opens the removed file itself. ENOENT: no brick keeps it, or it is still in use.
-Result<Created> revive_file(const RestoreJob& job, const SnapshotObject& file) {
+Result<Created> undelete_file(const RestoreJob& job, const SnapshotObject& file) {
   Components& parts = job.volume.components();
   const wire::SnapshotControlBody body{
       .step = wire::SnapshotStep::kRevive, .snapshot = job.pair.older.snapshot().number, .file = file.id()};
-  for (const SubvolumeId brick : bricks_to_revive_at(job, file.id())) {
-    auto reply = job.take_step(brick, body);
+  for (const SubvolumeId brick : bricks_for_undelete(job, file.id())) {
+    auto reply = job.send_step(brick, body);
     if (!reply && reply.error().code == ENOENT) continue;
     if (!reply) return fail(reply.error());
-    const auto revived = reply->body<wire::EntryBody>();
-    if (!revived) return fail(revived.error());
-    const auto entry = parts.cache.entry_from(*revived, nullptr, {}, brick);
+    const auto undeleted = reply->body<wire::EntryBody>();
+    if (!undeleted) return fail(undeleted.error());
+    const auto entry = parts.cache.entry_from(*undeleted, nullptr, {}, brick);
     if (!entry) return fail(entry.error());
-    return Created{*entry, parts.opens.add(entry->node, *reply, *revived, O_RDWR, kAsRoot)};
+    return Created{*entry, parts.opens.add(entry->node, *reply, *undeleted, O_RDWR, kAsRoot)};
   }
   return fail(ENOENT);
 }
@@ -220,7 +220,7 @@ Result<void> trim_records(const RestoreJob& job, const SnapshotObject& file, Sub
   std::vector<std::byte> data;
   wire::append_bytes(data, wire::bytes_of(request->second));
   wire::append_bytes(data, std::as_bytes(std::span(file.name)));
-  const auto reply = job.take_step(
+  const auto reply = job.send_step(
       brick, {.step = wire::SnapshotStep::kTrim, .snapshot = job.pair.newer.snapshot().number, .file = file.id()},
       data);
   // After a failover the set's primary may run release 0.4.0.
@@ -229,7 +229,7 @@ Result<void> trim_records(const RestoreJob& job, const SnapshotObject& file, Sub
 
 Result<bool> has_space_for(const RestoreJob& job, SubvolumeId brick, uint64_t bytes) {
   if (bytes <= kSmallCopyBytes) return true;
-  const auto disk = job.space_of(brick);
+  const auto disk = job.statfs_of(brick);
   if (!disk) return fail(disk.error());
   return disk->blocks_available > disk->reserve_blocks + bytes / disk->block_size;
 }
@@ -249,26 +249,26 @@ Result<Created> create_copy(const RestoreJob& job, const SnapshotObject& file, c
 }
 
 // The file gets its name last. After an interruption a copy vanishes, and a revived file is kept as before.
-Result<Entry> bring_back_file(const RestoreJob& job, const SnapshotObject& file, const NodePtr& dir,
-                              const std::string& name) {
-  auto made = revive_file(job, file);
-  const bool is_revived = made.has_value();
+Result<Entry> recreate_file(const RestoreJob& job, const SnapshotObject& file, const NodePtr& dir,
+                            const std::string& name) {
+  auto made = undelete_file(job, file);
+  const bool is_undeleted = made.has_value();
   if (!made && made.error().code == ENOENT) made = create_copy(job, file, dir);
   if (!made) return fail(made.error());
   const NodePtr& node = made->entry.node;
-  auto linked = write_over(job, file, made->entry, made->file).and_then([&] {
+  auto linked = overwrite_object(job, file, made->entry, made->file).and_then([&] {
     return job.volume.link(node, dir, name, kAsRoot);
   });
   job.volume.release(made->file, kAsRoot);
-  if (!linked || !is_revived) return linked;
+  if (!linked || !is_undeleted) return linked;
   ++job.report.files_revived;
   return trim_records(job, file, node->location().brick).and_then([&] { return linked; });
 }
 
-Result<Entry> make_like(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
-                        const std::string& name) {
+Result<Entry> create_like(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
+                          const std::string& name) {
   switch (object.type) {
-    case wire::ObjectType::kFile: return bring_back_file(job, object, dir, name);
+    case wire::ObjectType::kFile: return recreate_file(job, object, dir, name);
     case wire::ObjectType::kDirectory: return job.volume.mkdir(dir, name, 0700, kAsRoot);
     case wire::ObjectType::kSymlink:
       return job.pair.older.readlink(object, kAsRoot).and_then([&](const std::string& target) {
@@ -280,17 +280,17 @@ Result<Entry> make_like(const RestoreJob& job, const SnapshotObject& object, con
 
 }  // namespace
 
-Result<NodePtr> bring_back(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
-                           const std::string& name) {
-  const auto made = make_like(job, object, dir, name);
+Result<NodePtr> recreate_object(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
+                                const std::string& name) {
+  const auto made = create_like(job, object, dir, name);
   if (!made) return fail(made.error());
   if (!object.is_directory() && object.type != wire::ObjectType::kFile)
-    if (auto written = write_over(job, object, *made, nullptr); !written) return fail(written.error());
+    if (auto written = overwrite_object(job, object, *made, nullptr); !written) return fail(written.error());
   return made->node;
 }
 
-Result<void> write_over(const RestoreJob& job, const SnapshotObject& object, const Entry& live,
-                        const OpenFilePtr& file) {
+Result<void> overwrite_object(const RestoreJob& job, const SnapshotObject& object, const Entry& live,
+                              const OpenFilePtr& file) {
   if (!file) return write_attributes(job, object, live, /*is_stale=*/true);
   DataWriter writer(job, object, live, file);
   return writer.write().and_then([&] { return write_attributes(job, object, live, writer.has_changed()); });

@@ -11,7 +11,7 @@ struct ObjectsOfName {
 
 // Adds what is in the two directories to the trees, and returns their subdirectories.
 Result<std::map<std::string, ObjectsOfName>> add_children(const SnapshotPair& pair, const ObjectsOfName& dirs,
-                                                          ChangedTrees& trees, StepCount& steps) {
+                                                          ChangedTrees& trees, ProgressCounter& steps) {
   std::map<std::string, ObjectsOfName> children;
   const auto list = [&](const SnapshotReader& reader, MaybeObject ObjectsOfName::*side) -> Result<void> {
     const MaybeObject& dir = dirs.*side;
@@ -25,19 +25,19 @@ Result<std::map<std::string, ObjectsOfName>> add_children(const SnapshotPair& pa
   if (auto listed = list(pair.newer, &ObjectsOfName::newer); !listed) return fail(listed.error());
   std::map<std::string, ObjectsOfName> subdirectories;
   for (const auto& [name, child] : children) {
-    const MaybeObject &was = child.older, &is = child.newer;
-    const bool has_stayed = was && is && was->id() == is->id() && was->dir == is->dir;
-    if (has_stayed && !was->is_directory() && was->attr.nlink == 1 && is->attr.nlink == 1 &&
-        !pair.changed.contains(was->id()))
+    const MaybeObject &before = child.older, &after = child.newer;
+    const bool has_stayed = before && after && before->id() == after->id() && before->dir == after->dir;
+    if (has_stayed && !before->is_directory() && before->attr.nlink == 1 && after->attr.nlink == 1 &&
+        !pair.changed.contains(before->id()))
       continue;
-    if (was) trees.older.add({was->dir, name}, *was);
-    if (is) trees.newer.add({is->dir, name}, *is);
-    if ((was && was->is_directory()) || (is && is->is_directory())) subdirectories.emplace(name, child);
+    if (before) trees.older.add({before->dir, name}, *before);
+    if (after) trees.newer.add({after->dir, name}, *after);
+    if ((before && before->is_directory()) || (after && after->is_directory())) subdirectories.emplace(name, child);
   }
   return subdirectories;
 }
 
-Result<void> find_outside_links(const SnapshotPair& pair, ChangedTrees& trees, StepCount& steps) {
+Result<void> find_outside_links(const SnapshotPair& pair, ChangedTrees& trees, ProgressCounter& steps) {
   std::unordered_set<Id> sought;
   for (const TreeName& name : trees.older.top_down())
     if (const Id& id = trees.older.at(name).id(); trees.older.has_other_names(id) && !trees.newer.find(id))
@@ -50,8 +50,8 @@ Result<void> find_outside_links(const SnapshotPair& pair, ChangedTrees& trees, S
 
 }  // namespace
 
-Result<ChangedTrees> changes_of_path(const SnapshotPair& pair, const ComparedPath& path, StepCount& steps) {
-  ChangedTrees trees{PartialTree(path.path), PartialTree(path.path), path.above};
+Result<ChangedTrees> changes_of_path(const SnapshotPair& pair, const ComparedPath& path, ProgressCounter& steps) {
+  ChangedTrees trees{PartialTree(path.path), PartialTree(path.path), path.parent_dir};
   if (path.older) trees.older.add({{}, path.last_name}, *path.older);
   if (path.newer) trees.newer.add({{}, path.last_name}, *path.newer);
   std::vector<ObjectsOfName> unread{{path.older, path.newer}};
@@ -61,7 +61,7 @@ Result<ChangedTrees> changes_of_path(const SnapshotPair& pair, const ComparedPat
     unread.pop_back();
     for (const auto& [name, dirs] : *subdirectories) unread.push_back(dirs);
     steps.total += subdirectories->size();
-    if (auto going = steps.advance(); !going) return fail(going.error());
+    if (auto advanced = steps.advance(); !advanced) return fail(advanced.error());
   }
   if (auto found = find_outside_links(pair, trees, steps); !found) return fail(found.error());
   return trees;

@@ -34,7 +34,7 @@ void describe_changes(const RestoreJob& job) {
     return changes.size();
   };
   preview.names_restored = list(preview.some_restored, job.trees.older, match.missing);
-  preview.names_removed = list(preview.some_removed, job.trees.newer, match.surplus);
+  preview.names_removed = list(preview.some_removed, job.trees.newer, match.extra);
   preview.objects_reverted = list(preview.some_reverted, job.trees.older, match.modified);
   preview.is_equal = match.is_equal();
 }
@@ -50,23 +50,23 @@ Explained<SnapshotPair> latest_changes(const RestoreJob& job) {
 }
 
 // Decides whether the undo snapshot stays.
-Explained<void> fit_into_disks(RestoreJob& job, bool wants_undo) {
-  auto room = wants_undo ? check_restore_room(job, nullptr) : RestoreRoom();
-  if (!room) return explain(room.error());
-  job.report.preview.keeps_undo = wants_undo && room->shortage.empty();
+Explained<void> check_space_and_choose_undo(RestoreJob& job, bool wants_undo) {
+  auto space = wants_undo ? check_restore_space(job, nullptr) : SpaceCheckResult();
+  if (!space) return explain(space.error());
+  job.report.preview.keeps_undo = wants_undo && space->shortage.empty();
   if (!job.report.preview.keeps_undo) {
-    room = latest_changes(job).and_then([&](const SnapshotPair& recent) { return check_restore_room(job, &recent); });
-    if (!room) return explain(room.error());
+    space = latest_changes(job).and_then([&](const SnapshotPair& recent) { return check_restore_space(job, &recent); });
+    if (!space) return explain(space.error());
   }
-  if (!room->shortage.empty()) {
+  if (!space->shortage.empty()) {
     return explain(fmt::format("{} Make space there, or restore a smaller path. Do not delete snapshot {}.",
-                               room->shortage, job.pair.older.snapshot().name));
+                               space->shortage, job.pair.older.snapshot().name));
   }
-  job.files.trimmed = std::move(room->trimmed);
+  job.files.trimmed = std::move(space->trimmed);
   return {};
 }
 
-bool is_within(const RestorePreview& now, const RestorePreview& agreed) {
+bool is_covered_by(const RestorePreview& now, const RestorePreview& agreed) {
   return !agreed.is_equal &&
          (now.path == agreed.path && now.is_path_new == agreed.is_path_new &&
           now.names_removed <= agreed.names_removed && now.objects_reverted <= agreed.objects_reverted &&
@@ -74,20 +74,20 @@ bool is_within(const RestorePreview& now, const RestorePreview& agreed) {
 }
 
 // Plans the restore, and makes every check. It changes nothing.
-Explained<void> look(RestoreJob& job, const RestoredPath& path, const RestoreOptions& options) {
-  const auto found = path.find(job.pair);
+Explained<void> plan_and_check(RestoreJob& job, const RestoredPath& path, const RestoreOptions& options) {
+  const auto found = path.resolve(job.pair);
   if (!found) return explain(found.error());
   const std::optional<ComparedPath>& below = *found;
   job.report.preview.path = below ? below->path : "/";
   job.report.preview.is_path_new = below && !below->older;
   if (auto planned = plan_restore(job, below); !planned) return planned;
   describe_changes(job);
-  if (auto told = report_quota_changes(job); !told) return explain(job.pair.describe(told.error()));
+  if (auto reported = report_quota_changes(job); !reported) return explain(job.pair.describe(reported.error()));
   if (job.match.is_equal()) return {};
   for (const auto check : {check_no_writers, check_not_protected, check_restore_quotas})
     if (auto passed = check(job); !passed) return passed;
-  if (auto fits = fit_into_disks(job, options.keeps_undo); !fits) return fits;
-  if (options.agreed && !is_within(job.report.preview, *options.agreed))
+  if (auto fits = check_space_and_choose_undo(job, options.keeps_undo); !fits) return fits;
+  if (options.agreed && !is_covered_by(job.report.preview, *options.agreed))
     return explain("The files have changed since the question. Stop the programs that write there, and try again.");
   return {};
 }
@@ -103,8 +103,8 @@ tl::unexpected<std::string> refuse_restore(Volume& volume, const Snapshot& undo,
   return explain(why + " Nothing was restored." + (deleted ? "" : " " + deleted.error()));
 }
 
-Explained<RestoreReport> look_and_restore(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options,
-                                          bool only_looks) {
+Explained<RestoreReport> run_restore(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options,
+                                     bool is_dry_run) {
   const auto path = RestoredPath::parse(options.path);
   if (!path) return explain(path.error());
   announce_restore(volume, snapshot);
@@ -115,12 +115,13 @@ Explained<RestoreReport> look_and_restore(Volume& volume, const Snapshot& snapsh
 
   RestoreReport report;
   RestorePhase phase = RestorePhase::kComparing;
-  StepCount steps{[&](const StepCount& count) {
+  ProgressCounter steps{[&](const ProgressCounter& count) {
     return !options.progress || options.progress({phase, count.done, count.total, report.copied_bytes});
   }};
   RestoreJob job{volume, *pair, steps, report};
-  if (auto passed = look(job, *path, options); !passed) return refuse_restore(volume, *present, passed.error());
-  const bool writes = !only_looks && !report.preview.is_equal;
+  if (auto passed = plan_and_check(job, *path, options); !passed)
+    return refuse_restore(volume, *present, passed.error());
+  const bool writes = !is_dry_run && !report.preview.is_equal;
   if (writes && report.preview.keeps_undo) report.undo = *present;
   else if (auto deleted = delete_undo_snapshot(volume, *present); !deleted)
     return explain("Nothing was restored. " + deleted.error());
@@ -138,11 +139,11 @@ Explained<RestoreReport> look_and_restore(Volume& volume, const Snapshot& snapsh
 }  // namespace
 
 Explained<RestoreReport> restore_snapshot(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options) {
-  return look_and_restore(volume, snapshot, options, /*only_looks=*/false);
+  return run_restore(volume, snapshot, options, /*is_dry_run=*/false);
 }
 
 Explained<RestorePreview> preview_restore(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options) {
-  return look_and_restore(volume, snapshot, options, /*only_looks=*/true).map([](const RestoreReport& report) {
+  return run_restore(volume, snapshot, options, /*is_dry_run=*/true).map([](const RestoreReport& report) {
     return report.preview;
   });
 }

@@ -17,14 +17,14 @@ inline constexpr std::string_view kTemporaryPrefix = ".restore-";
 // How the regular files of the older tree get their data. All keys are older ids. A file that has no twin and is not in
 // `revivable` is copied.
 struct FilePlan {
-  struct Revivable {
+  struct RetainedFile {
     SubvolumeId brick = 0;
     wire::RemovedFile inode{};              // with layer 0, this is a guess
     uint64_t differing_bytes = UINT64_MAX;  // at most; it is known only for a file that has moved to `brick`
   };
   // The twins that are written, and not only truncated, with the size of the pieces that differ within both files.
   std::unordered_map<Id, uint64_t> rewritten{};
-  std::unordered_map<Id, Revivable> revivable{};
+  std::unordered_map<Id, RetainedFile> retained{};
   // Where space or inodes are short, the files whose records are trimmed after their revival.
   std::unordered_map<Id, wire::TrimRequest> trimmed{};
 };
@@ -34,41 +34,41 @@ struct FilePlan {
 struct RestoreJob {
   Volume& volume;
   const SnapshotPair& pair;
-  StepCount& steps;
+  ProgressCounter& steps;
   RestoreReport& report;
   ChangedTrees trees{PartialTree(), PartialTree()};
   TreeMatch match{};
   FilePlan files{};
 
   bool is_leaving(SubvolumeId brick) const;
-  std::string brick_in_words(SubvolumeId brick) const;
-  tl::unexpected<std::string> no_answer_from(SubvolumeId brick, Error error) const;
-  Result<wire::Reply> take_step(SubvolumeId brick, const wire::SnapshotControlBody& body,
+  std::string describe_brick(SubvolumeId brick) const;
+  tl::unexpected<std::string> brick_error(SubvolumeId brick, Error error) const;
+  Result<wire::Reply> send_step(SubvolumeId brick, const wire::SnapshotControlBody& body,
                                 std::span<const std::byte> data = {}) const;
-  Result<wire::StatfsReply> space_of(SubvolumeId brick) const;
+  Result<wire::StatfsReply> statfs_of(SubvolumeId brick) const;
   // The live directory with this id. None stands for the one above the path.
   Result<NodePtr> live_directory(const Id& id) const;
   // The regular files of the older tree that have no twin, each once.
-  std::vector<Id> files_without_twin() const;
+  std::vector<Id> files_without_counterpart() const;
 };
 
 // file_plan.cc. Sets the job's trees, match and files.
 Explained<void> plan_restore(RestoreJob& job, const std::optional<ComparedPath>& path);
 // The bricks that may keep a removed file, and may revive it.
-std::vector<SubvolumeId> bricks_to_revive_at(const RestoreJob& job, const Id& file);
+std::vector<SubvolumeId> bricks_for_undelete(const RestoreJob& job, const Id& file);
 
 // refusals.cc
 Explained<void> check_no_writers(const RestoreJob& job);
 Explained<void> check_not_protected(const RestoreJob& job);
 
 // restore_room.cc
-struct RestoreRoom {
+struct SpaceCheckResult {
   std::string shortage{};  // a sentence on the space or the inodes that are lacking. Empty: the restore fits.
   std::unordered_map<Id, wire::TrimRequest> trimmed{};  // for FilePlan
 };
 // Fails only if it cannot find out. `recent` is null if the newer snapshot stays. Otherwise it pairs the snapshot
 // before that with it.
-Explained<RestoreRoom> check_restore_room(const RestoreJob& job, const SnapshotPair* recent);
+Explained<SpaceCheckResult> check_restore_space(const RestoreJob& job, const SnapshotPair* recent);
 
 // restore_quotas.cc
 Explained<void> check_restore_quotas(const RestoreJob& job);
@@ -80,10 +80,10 @@ Explained<void> write_older_tree(const RestoreJob& job);
 
 // object_writer.cc. `object` is of the older snapshot.
 // Gives it its data and attributes, and a name. A directory is empty and only root's.
-Result<NodePtr> bring_back(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
-                           const std::string& name);
+Result<NodePtr> recreate_object(const RestoreJob& job, const SnapshotObject& object, const NodePtr& dir,
+                                const std::string& name);
 // Gives its data and attributes to a live object. `file` is an open of a regular file for writing, and otherwise null.
-Result<void> write_over(const RestoreJob& job, const SnapshotObject& object, const Entry& live,
-                        const OpenFilePtr& file);
+Result<void> overwrite_object(const RestoreJob& job, const SnapshotObject& object, const Entry& live,
+                              const OpenFilePtr& file);
 
 }  // namespace voldfs::dht

@@ -27,7 +27,7 @@ QuotaUsage quota_usage_of(const SnapshotObject& object, bool counts_holes) {
 }
 
 // Returns the files that only get another hard link, and that all quotas above the path count already.
-Result<std::unordered_set<Id>> files_counted_above(const RestoreJob& job, const QuotaTable& table) {
+Result<std::unordered_set<Id>> files_already_counted(const RestoreJob& job, const QuotaTable& table) {
   if (job.trees.outside.empty()) return {};
   std::unordered_set<Id> limited, counted;
   for (const Quota& quota : table.limits) limited.insert(quota.directory);
@@ -43,7 +43,7 @@ Result<std::unordered_set<Id>> files_counted_above(const RestoreJob& job, const 
     }
     return dir;
   };
-  const auto innermost = climb(job.trees.above, [&](const Id& dir) { return limited.contains(dir); });
+  const auto innermost = climb(job.trees.parent_dir, [&](const Id& dir) { return limited.contains(dir); });
   if (!innermost) return fail(innermost.error());
   for (const auto& [id, file] : job.trees.outside) {
     const auto reached = climb(file.dir, [&](const Id& dir) { return dir == *innermost; });
@@ -56,17 +56,17 @@ Result<std::unordered_set<Id>> files_counted_above(const RestoreJob& job, const 
 // By how much the usage of each quota grows. What both trees lack is the same in both, and so cancels out. One thread.
 class QuotaGrowth {
  public:
-  QuotaGrowth(const RestoreJob& job, const QuotaTable& table, std::unordered_set<Id> counted_above)
-      : job_(job), counts_holes_(!table.nests), counted_above_(std::move(counted_above)) {
+  QuotaGrowth(const RestoreJob& job, const QuotaTable& table, std::unordered_set<Id> already_counted)
+      : job_(job), counts_holes_(!table.nests), already_counted_(std::move(already_counted)) {
     for (const Quota& quota : table.limits) limited_.insert(quota.directory);
   }
 
   std::unordered_map<Id, QuotaUsage> find() && {
     const auto before = count(job_.trees.newer, /*is_older=*/false), after = count(job_.trees.older, /*is_older=*/true);
     // The changes of a volume do not list what a directory takes along. It crosses a border as it would with mv(1).
-    for (const auto& [id, twin] : job_.match.twins) {
+    for (const auto& [id, counterpart] : job_.match.counterparts) {
       if (!job_.trees.is_whole_volume() || !after.contains(id)) continue;
-      const QuotaChain &from = before.at(twin), &to = after.at(id);
+      const QuotaChain &from = before.at(counterpart), &to = after.at(id);
       for (const Id& quota : from)
         if (std::ranges::count(to, quota) == 0) growth_.erase(quota);
     }
@@ -84,12 +84,14 @@ class QuotaGrowth {
       QuotaChain chain = chains.at(name.dir);
       const QuotaUsage usage = quota_usage_of(object, counts_holes_);
       for (const Id& quota : chain) {
-        if (!quota.is_none() || !counted_above_.contains(object.id()))
+        if (!quota.is_none() || !already_counted_.contains(object.id()))
           growth_[quota] += is_older ? usage : QuotaUsage() - usage;
       }
       if (!object.is_directory()) continue;
-      const auto twin = job_.match.twins.find(object.id());
-      const Id live = !is_older ? object.id() : twin != job_.match.twins.end() ? twin->second : Id{};
+      const auto counterpart = job_.match.counterparts.find(object.id());
+      const Id live = !is_older                                      ? object.id()
+                      : counterpart != job_.match.counterparts.end() ? counterpart->second
+                                                                     : Id{};
       if (limited_.contains(live)) chain.push_back(live);
       chains.emplace(object.id(), std::move(chain));
     }
@@ -98,7 +100,7 @@ class QuotaGrowth {
 
   const RestoreJob& job_;
   const bool counts_holes_;
-  const std::unordered_set<Id> counted_above_;  // see files_counted_above()
+  const std::unordered_set<Id> already_counted_;  // see files_already_counted()
   std::unordered_set<Id> limited_;
   std::unordered_map<Id, QuotaUsage> growth_;
 };
@@ -112,7 +114,7 @@ Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const
   const wire::QuotaBody body{.query = wire::QuotaQuery::kSpace, .id = (*dir)->id()};
   const auto reply = job.volume.components().rpc.call(home, wire::Request(wire::Op::kQuota, body), kAsRoot);
   const auto space = reply ? reply->body<wire::QuotaSpace>() : fail(reply.error());
-  if (!space) return job.no_answer_from(home, space.error());
+  if (!space) return job.brick_error(home, space.error());
 
   // Within the path, each quota is checked by itself, because one around it may gain space elsewhere.
   const auto excess = [&](int64_t more, uint64_t limit, uint64_t used, uint64_t available) -> uint64_t {
@@ -132,7 +134,7 @@ Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const
 // The earlier run has passed the check, and this one must finish its work. The check could refuse that: the usage may
 // have been above the limit before, or a directory may have brought in more than the limit allows.
 bool follows_interrupted_restore(const RestoreJob& job) {
-  return std::ranges::any_of(job.match.surplus,
+  return std::ranges::any_of(job.match.extra,
                              [](const TreeName& name) { return name.name.starts_with(kTemporaryPrefix); });
 }
 
@@ -158,7 +160,7 @@ Result<std::optional<Quota>> recorded_quota(const SnapshotReader& reader, const 
 Explained<void> check_restore_quotas(const RestoreJob& job) {
   const auto map = job.volume.map();
   if (map->quotas.limits.empty() || follows_interrupted_restore(job)) return {};
-  auto counted = files_counted_above(job, map->quotas);
+  auto counted = files_already_counted(job, map->quotas);
   if (!counted) return explain(job.pair.describe(counted.error()));
   for (const auto& [quota, growth] : QuotaGrowth(job, map->quotas, std::move(*counted)).find())
     if (auto fits = check_quota_growth(job, quota, growth); !fits) return fits;
@@ -171,18 +173,20 @@ Result<void> report_quota_changes(const RestoreJob& job) {
   std::unordered_map<Id, Quota> present;
   for (const Quota& quota : map->quotas.limits) {
     present.emplace(quota.directory, quota);
-    if (job.trees.newer.find(quota.directory) && !job.match.taken.contains(quota.directory))
+    if (job.trees.newer.find(quota.directory) && !job.match.matched.contains(quota.directory))
       job.report.ended_quotas.push_back(job.trees.newer.path_of(quota.directory));
   }
   for (const TreeName& name : job.trees.older.top_down()) {
     const SnapshotObject& dir = job.trees.older.at(name);
-    const auto twin = job.match.twins.find(dir.id());
-    if (!dir.is_directory() || (twin != job.match.twins.end() && twin->second == dir.id())) continue;
+    const auto counterpart = job.match.counterparts.find(dir.id());
+    if (!dir.is_directory() || (counterpart != job.match.counterparts.end() && counterpart->second == dir.id()))
+      continue;
     const auto found = present.contains(dir.id()) ? present.at(dir.id()) : recorded_quota(job.pair.older, dir);
     if (!found) return fail(found.error());
     Quota missing = found->value_or(Quota());
     // An earlier run may have set only one of the two limits.
-    if (const auto set = twin != job.match.twins.end() ? present.find(twin->second) : present.end();
+    if (const auto set =
+            counterpart != job.match.counterparts.end() ? present.find(counterpart->second) : present.end();
         set != present.end()) {
       if (set->second.bytes.hard != 0) missing.bytes = {};
       if (set->second.objects.hard != 0) missing.objects = {};

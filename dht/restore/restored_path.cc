@@ -27,29 +27,29 @@ class PathWalk {
   PathWalk(const SnapshotPair& pair, RestoredPath path) : pair_(pair), rest_(std::move(path)) {}
 
   Explained<std::optional<ComparedPath>> run() {
-    const auto root = whole_or_none(pair_.newer.directory(kRootId, kAsRoot));
+    const auto root = complete_or_none(pair_.newer.directory(kRootId, kAsRoot));
     if (!root) return explain(pair_.describe(root.error()));
-    auto going = enter({.newer = *root});
-    while (going) {
+    auto advanced = enter({.newer = *root});
+    while (advanced) {
       if (rest_.names.empty()) {  // a link has led to a directory that is on the way
-        if (way_.size() == 1) return std::nullopt;
-        rest_.names.push_back(way_.back().name);
-        way_.pop_back();
+        if (ancestors_.size() == 1) return std::nullopt;
+        rest_.names.push_back(ancestors_.back().name);
+        ancestors_.pop_back();
       }
       const std::string name = std::move(rest_.names.front());
       rest_.names.pop_front();
       if (name == "..") {
-        way_.pop_back();
-        if (way_.empty()) return explain("A symbolic link in the path leads out of the volume.");
+        ancestors_.pop_back();
+        if (ancestors_.empty()) return explain("A symbolic link in the path leads out of the volume.");
         continue;
       }
       const auto step = look_up(name);
       if (!step) return explain(pair_.describe(step.error()));
-      if (is_symlink(step->newer) && (!rest_.names.empty() || rest_.is_directory)) going = follow(*step);
+      if (is_symlink(step->newer) && (!rest_.names.empty() || rest_.is_directory)) advanced = follow(*step);
       else if (rest_.names.empty()) return finish(*step);
-      else going = enter(*step);
+      else advanced = enter(*step);
     }
-    return explain(going.error());
+    return explain(advanced.error());
   }
 
  private:
@@ -60,14 +60,14 @@ class PathWalk {
   };
 
   Result<ComparedPath> look_up(const std::string& name) const {
-    const Directory& dir = way_.back();
-    const auto was = dir.older ? whole_or_none(pair_.older.lookup(*dir.older, name, kAsRoot)) : MaybeObject();
-    const auto is = was ? whole_or_none(pair_.newer.lookup(dir.newer, name, kAsRoot)) : was;
-    if (!is) return fail(is.error());
-    return ComparedPath{dir.path + "/" + name, name, dir.newer.id(), *was, *is};
+    const Directory& dir = ancestors_.back();
+    const auto before = dir.older ? complete_or_none(pair_.older.lookup(*dir.older, name, kAsRoot)) : MaybeObject();
+    const auto after = before ? complete_or_none(pair_.newer.lookup(dir.newer, name, kAsRoot)) : before;
+    if (!after) return fail(after.error());
+    return ComparedPath{dir.path + "/" + name, name, dir.newer.id(), *before, *after};
   }
 
-  tl::unexpected<std::string> nowhere(const std::string& path) const {
+  tl::unexpected<std::string> path_not_found(const std::string& path) const {
     return explain(fmt::format("Neither snapshot {} nor the volume has {}. A path begins at the root of the volume.",
                                pair_.older.snapshot().name, path));
   }
@@ -75,13 +75,13 @@ class PathWalk {
   // As in .snaps, a directory that has been renamed is still itself, and a new one stands for the one that had its
   // name.
   Explained<void> enter(const ComparedPath& step) {
-    if (!step.older && !step.newer) return nowhere(step.path);
+    if (!step.older && !step.newer) return path_not_found(step.path);
     if (!step.newer || !step.newer->is_directory())
       return explain(fmt::format("The volume has no directory {} now. Make it first, or restore it.", step.path));
-    auto same = whole_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
+    auto same = complete_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
     if (!same) return explain(pair_.describe(same.error()));
     if (!*same && step.older && step.older->is_directory()) same = step.older;
-    way_.push_back({step.path, step.last_name, *step.newer, *same});
+    ancestors_.push_back({step.path, step.last_name, *step.newer, *same});
     return {};
   }
 
@@ -105,9 +105,9 @@ class PathWalk {
   }
 
   Explained<std::optional<ComparedPath>> finish(ComparedPath step) const {
-    if (!step.older && !step.newer) return nowhere(step.path);
+    if (!step.older && !step.newer) return path_not_found(step.path);
     if (!step.older && step.newer && step.newer->is_directory()) {
-      const auto renamed = whole_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
+      const auto renamed = complete_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
       if (!renamed) return explain(pair_.describe(renamed.error()));
       step.older = *renamed;
     }
@@ -120,7 +120,7 @@ class PathWalk {
 
   const SnapshotPair& pair_;
   RestoredPath rest_;
-  std::vector<Directory> way_;  // from the root
+  std::vector<Directory> ancestors_;  // from the root
   int links_ = 0;
 };
 
@@ -135,7 +135,7 @@ Explained<RestoredPath> RestoredPath::parse(const std::string& path) {
   return parsed;
 }
 
-Explained<std::optional<ComparedPath>> RestoredPath::find(const SnapshotPair& pair) const {
+Explained<std::optional<ComparedPath>> RestoredPath::resolve(const SnapshotPair& pair) const {
   return PathWalk(pair, *this).run();
 }
 

@@ -17,7 +17,7 @@ struct RestoredPath {
 
   // Follows the path in the newer snapshot, as a mount would, and pairs DIR/NAME with what DIR/.snaps/OLDER/NAME shows.
   // If that is nothing, a directory is paired with its own .snaps/OLDER. None: the path leads to the root.
-  Explained<std::optional<ComparedPath>> find(const SnapshotPair& pair) const;
+  Explained<std::optional<ComparedPath>> resolve(const SnapshotPair& pair) const;
 };
 
 }  // namespace voldfs::dht

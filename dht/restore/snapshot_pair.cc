@@ -40,24 +40,25 @@ Result<void> add_changed_ids(SnapshotPair& pair, SubvolumeId brick) {
 }
 
 // The id that each name leads to. It is none if the brick cannot tell.
-Result<std::map<std::string, Id>> ids_in(const SnapshotReader& reader, const SnapshotObject& dir, StepCount& steps) {
+Result<std::map<std::string, Id>> ids_in(const SnapshotReader& reader, const SnapshotObject& dir,
+                                         ProgressCounter& steps) {
   std::map<std::string, Id> ids;
   std::string after;
   do {
     const auto page = reader.list(dir, after, kAsRoot);
     if (!page) return fail(page.error());
     for (const SnapshotName& name : page->names) ids.emplace(name.name, name.entry.object.id);
-    if (auto going = steps.advance(0); !going) return fail(going.error());
+    if (auto advanced = steps.advance(0); !advanced) return fail(advanced.error());
     after = page->next;
   } while (!after.empty());
   return ids;
 }
 
 // Leaves out only the names that lead to the same unchanged object in both snapshots.
-Result<std::vector<std::string>> compare_listings(const SnapshotPair& pair, const SnapshotObject& was,
-                                                  const SnapshotObject& is, StepCount& steps) {
-  auto all = ids_in(pair.older, was, steps);
-  const auto later = all ? ids_in(pair.newer, is, steps) : fail(all.error());
+Result<std::vector<std::string>> compare_listings(const SnapshotPair& pair, const SnapshotObject& before,
+                                                  const SnapshotObject& after, ProgressCounter& steps) {
+  auto all = ids_in(pair.older, before, steps);
+  const auto later = all ? ids_in(pair.newer, after, steps) : fail(all.error());
   if (!later) return fail(later.error());
   for (const auto& [name, id] : *later) {
     const auto [earlier, is_new] = all->emplace(name, id);
@@ -81,7 +82,7 @@ Explained<SnapshotPair> SnapshotPair::open(Volume& volume, const Snapshot& older
     return explain(fmt::format("Snapshot {} is newer than {}. Name the older one first.", older.name, newer.name));
   const auto found = list_snapshots(volume);
   if (!found) return explain(found.error());
-  if (!found->unanswered.empty()) return explain(found->unanswered.front());
+  if (!found->brick_errors.empty()) return explain(found->brick_errors.front());
   for (const Snapshot* each : {&older, &newer}) {
     if (!found->list.find(each->number)) return explain(fmt::format("Snapshot {} has been deleted.", each->name));
     if (found->list.is_broken(each->number)) return explain(fmt::format("Snapshot {} is broken.", each->name));
@@ -94,7 +95,7 @@ Explained<SnapshotPair> SnapshotPair::open(Volume& volume, const Snapshot& older
   return pair;
 }
 
-std::string cause_in_words(Error error) { return std::generic_category().message(error.is_errno() ? error.code : EIO); }
+std::string errno_message(Error error) { return std::generic_category().message(error.is_errno() ? error.code : EIO); }
 
 std::string SnapshotPair::describe(Error error) const {
   if (error.code == ECANCELED) return "The comparison was interrupted.";
@@ -102,21 +103,21 @@ std::string SnapshotPair::describe(Error error) const {
     return "A directory has the id of a file, by damage or a modified client. Remove the directories that you do not know, or copy the files from .snaps.";
   const std::string cause = error.code == ESTALE ? "one of them has been deleted"
                             : error.code == EIO  ? "a brick is down, or cannot read its part. Run voldctl doctor"
-                                                 : cause_in_words(error);
+                                                 : errno_message(error);
   return fmt::format("Cannot compare the snapshots {} and {}: {}.", older.snapshot().name, newer.snapshot().name,
                      cause);
 }
 
 // A brick that was added gets names of an older directory only by a new layout, and may have no records of them.
-Result<std::vector<std::string>> SnapshotPair::changed_names(const SnapshotObject& was, const SnapshotObject& is,
-                                                             StepCount& steps) const {
-  if (was.record.epoch != is.record.epoch) return compare_listings(*this, was, is, steps);
-  const auto bricks = changed.find(was.id());
+Result<std::vector<std::string>> SnapshotPair::changed_names(const SnapshotObject& before, const SnapshotObject& after,
+                                                             ProgressCounter& steps) const {
+  if (before.record.epoch != after.record.epoch) return compare_listings(*this, before, after, steps);
+  const auto bricks = changed.find(before.id());
   if (bricks == changed.end()) return std::vector<std::string>();
   std::set<std::string> names;
   for (const SubvolumeId brick : bricks->second) {
     wire::SnapshotReadBody body{
-        .query = wire::SnapshotQuery::kNames, .until = newer.snapshot().number, .dir = was.id()};
+        .query = wire::SnapshotQuery::kNames, .until = newer.snapshot().number, .dir = before.id()};
     std::string last;
     const auto read = read_change_pages(*this, brick, body, last, [&](std::span<const std::byte> page) {
       for (const std::string_view name : wire::split_texts(page)) last = *names.emplace(name).first;
@@ -148,7 +149,7 @@ Result<std::vector<wire::Range>> SnapshotPair::changed_ranges(const SnapshotObje
 }
 
 Result<uint64_t> SnapshotPair::differing_bytes(const SnapshotObject& old_file, const SnapshotObject& new_file,
-                                               uint64_t enough, StepCount& steps) const {
+                                               uint64_t enough, ProgressCounter& steps) const {
   const auto ranges = changed_ranges(old_file, new_file.id(), new_file.brick, new_file.attr.size);
   if (!ranges) return fail(ranges.error());
   uint64_t bytes = 0;
@@ -158,14 +159,14 @@ Result<uint64_t> SnapshotPair::differing_bytes(const SnapshotObject& old_file, c
     if (!in_old || *in_old == offset) return in_old;
     return next_data_of(newer, new_file, offset).map([&](uint64_t in_new) { return std::min(*in_old, in_new); });
   };
-  const auto compared = for_each_piece(*ranges, next_data, [&](wire::Range piece) -> Result<void> {
-    if (piece.offset >= std::min(old_file.attr.size, new_file.attr.size)) {
-      bytes += piece.size;
+  const auto compared = for_each_chunk(*ranges, next_data, [&](wire::Range chunk) -> Result<void> {
+    if (chunk.offset >= std::min(old_file.attr.size, new_file.attr.size)) {
+      bytes += chunk.size;
       return steps.advance(0);
     }
-    const auto was = read_piece(older, old_file, piece), is = read_piece(newer, new_file, piece);
-    if (!was || !is) return fail(was ? is.error() : was.error());
-    if (std::memcmp(was->data(), is->data(), piece.size) != 0) bytes += piece.size;
+    const auto before = read_chunk(older, old_file, chunk), after = read_chunk(newer, new_file, chunk);
+    if (!before || !after) return fail(before ? after.error() : before.error());
+    if (std::memcmp(before->data(), after->data(), chunk.size) != 0) bytes += chunk.size;
     return steps.advance(0);
   });
   if (!compared) return fail(compared.error());
@@ -173,11 +174,12 @@ Result<uint64_t> SnapshotPair::differing_bytes(const SnapshotObject& old_file, c
 }
 
 Result<bool> SnapshotPair::differ(const SnapshotObject& old_one, const SnapshotObject& new_one,
-                                  StepCount& steps) const {
+                                  ProgressCounter& steps) const {
   if (old_one.id() == new_one.id() && !changed.contains(old_one.id())) return false;
-  const wire::Attr &was = old_one.attr, &is = new_one.attr;
-  if (was.mode != is.mode || was.uid != is.uid || was.gid != is.gid || was.rdev != is.rdev) return true;
-  if (!old_one.is_directory() && (was.size != is.size || !have_same_mtime(was, is))) return true;
+  const wire::Attr &before = old_one.attr, &after = new_one.attr;
+  if (before.mode != after.mode || before.uid != after.uid || before.gid != after.gid || before.rdev != after.rdev)
+    return true;
+  if (!old_one.is_directory() && (before.size != after.size || !have_same_mtime(before, after))) return true;
   const auto in_xattrs = are_unequal(older.xattrs(old_one, kAsRoot), newer.xattrs(new_one, kAsRoot));
   if (!in_xattrs || *in_xattrs) return in_xattrs;
   if (old_one.type == wire::ObjectType::kSymlink)
@@ -202,7 +204,7 @@ Result<std::optional<StatById>> stat_by_id(const SnapshotReader& reader, const I
   return std::nullopt;
 }
 
-Result<void> for_each_piece(const std::vector<wire::Range>& ranges,
+Result<void> for_each_chunk(const std::vector<wire::Range>& ranges,
                             const std::function<Result<uint64_t>(uint64_t offset)>& next_data,
                             const std::function<Result<void>(wire::Range)>& visit) {
   for (const wire::Range& range : ranges) {
@@ -211,7 +213,7 @@ Result<void> for_each_piece(const std::vector<wire::Range>& ranges,
       const auto data = next_data(offset);
       if (!data) return fail(data.error());
       if (*data >= end) break;
-      offset = std::min(end, (*data / kComparedBytes + 1) * kComparedBytes);
+      offset = std::min(end, (*data / kSnapshotChunkBytes + 1) * kSnapshotChunkBytes);
       if (auto visited = visit({*data, offset - *data}); !visited) return visited;
     }
   }
@@ -225,9 +227,9 @@ Result<uint64_t> next_data_of(const SnapshotReader& reader, const SnapshotObject
   });
 }
 
-Result<std::vector<std::byte>> read_piece(const SnapshotReader& reader, const SnapshotObject& file, wire::Range piece) {
-  std::vector<std::byte> data(piece.size);
-  if (const auto read = reader.read(file, piece.offset, data, kAsRoot); !read) return fail(read.error());
+Result<std::vector<std::byte>> read_chunk(const SnapshotReader& reader, const SnapshotObject& file, wire::Range chunk) {
+  std::vector<std::byte> data(chunk.size);
+  if (const auto read = reader.read(file, chunk.offset, data, kAsRoot); !read) return fail(read.error());
   return data;
 }
 

@@ -14,10 +14,10 @@ namespace voldfs::dht {
 using MaybeObject = std::optional<SnapshotObject>;
 
 // ENOENT becomes none. A directory of which a brick has not told becomes EIO.
-Result<MaybeObject> whole_or_none(Result<SnapshotObject> object);
+Result<MaybeObject> complete_or_none(Result<SnapshotObject> object);
 
 // Calls `take` with what each name of the directory leads to.
-Result<void> for_each_child(const SnapshotReader& reader, const SnapshotObject& dir, StepCount& steps,
+Result<void> for_each_child(const SnapshotReader& reader, const SnapshotObject& dir, ProgressCounter& steps,
                             const std::function<Result<void>(const SnapshotObject&)>& take);
 
 enum class SearchDepth : uint8_t { kDirectory, kTree };
@@ -25,6 +25,6 @@ enum class SearchDepth : uint8_t { kDirectory, kTree };
 // Finds for each id in `sought` one name that `known` lacks, and takes that id out. It ends when none is left.
 Result<std::vector<SnapshotObject>> search_names(const SnapshotReader& reader, const Id& top, SearchDepth depth,
                                                  const PartialTree& known, std::unordered_set<Id>& sought,
-                                                 StepCount& steps);
+                                                 ProgressCounter& steps);
 
 }  // namespace voldfs::dht

@@ -5,21 +5,21 @@
 namespace voldfs::dht {
 namespace {
 
-struct TwinCandidate {
+struct CounterpartCandidate {
   const SnapshotObject* object = nullptr;
   bool may_differ = false;
 };
 
 // The best comes first. `successor`: what has the object's name in the newer tree; may be null.
-std::vector<TwinCandidate> twin_candidates(const ChangedTrees& trees, const TreeName& name,
-                                           const SnapshotObject* successor) {
+std::vector<CounterpartCandidate> counterpart_candidates(const ChangedTrees& trees, const TreeName& name,
+                                                         const SnapshotObject* successor) {
   const SnapshotObject& object = trees.older.at(name);
   // To replace the top directory, a restore would need a second name outside its path.
   if (name.dir.is_none() && object.is_directory() && successor) return {{successor, true}};
   const auto reaches_outside = [&](const Id& id) {
     return !trees.is_whole_volume() && trees.newer.has_other_names(id);
   };
-  std::vector<TwinCandidate> candidates;
+  std::vector<CounterpartCandidate> candidates;
   if (const SnapshotObject* same = trees.newer.find(object.id()))
     candidates.push_back({same, !reaches_outside(object.id())});
   if (const auto outside = trees.outside.find(object.id()); outside != trees.outside.end())
@@ -30,17 +30,19 @@ std::vector<TwinCandidate> twin_candidates(const ChangedTrees& trees, const Tree
   return candidates;
 }
 
-Result<void> choose_twin(const SnapshotPair& pair, const SnapshotObject& object,
-                         const std::vector<TwinCandidate>& candidates, TreeMatch& match, StepCount& steps) {
-  for (const auto& [twin, may_differ] : candidates) {
-    if (match.taken.contains(twin->id())) continue;
-    const auto differs = pair.differ(object, *twin, steps);
+Result<void> choose_counterpart(const SnapshotPair& pair, const SnapshotObject& object,
+                                const std::vector<CounterpartCandidate>& candidates, TreeMatch& match,
+                                ProgressCounter& steps) {
+  for (const auto& [counterpart, may_differ] : candidates) {
+    if (match.matched.contains(counterpart->id())) continue;
+    const auto differs = pair.differ(object, *counterpart, steps);
     if (!differs) return fail(differs.error());
     if (*differs && !may_differ) continue;
-    match.twins.emplace(object.id(), twin->id());
-    match.taken.insert(twin->id());
+    match.counterparts.emplace(object.id(), counterpart->id());
+    match.matched.insert(counterpart->id());
     if (*differs) match.modified.push_back(object.id());
-    else if (object.is_directory() && !have_same_mtime(object.attr, twin->attr)) match.retimed.push_back(object.id());
+    else if (object.is_directory() && !have_same_mtime(object.attr, counterpart->attr))
+      match.mtime_changed.push_back(object.id());
     break;
   }
   return {};
@@ -50,16 +52,16 @@ Result<void> choose_twin(const SnapshotPair& pair, const SnapshotObject& object,
 
 std::optional<TreeName> TreeMatch::in_newer(const TreeName& name) const {
   if (name.dir.is_none()) return name;
-  const auto twin = twins.find(name.dir);
-  return twin == twins.end() ? std::nullopt : std::optional(TreeName{twin->second, name.name});
+  const auto counterpart = counterparts.find(name.dir);
+  return counterpart == counterparts.end() ? std::nullopt : std::optional(TreeName{counterpart->second, name.name});
 }
 
-Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& trees, StepCount& steps) {
+Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& trees, ProgressCounter& steps) {
   if (trees.older.has_ambiguous_id(trees.newer)) return fail(ENOTUNIQ);
   const std::vector<TreeName> names = trees.older.top_down();
-  TreeMatch match{.surplus = trees.newer.top_down()};
+  TreeMatch match{.extra = trees.newer.top_down()};
   // A top of another type has to go, with all that is in it, before the older one can get its name.
-  if (!names.empty() && !match.surplus.empty() && trees.older.at(names[0]).type != trees.newer.at(names[0]).type) {
+  if (!names.empty() && !match.extra.empty() && trees.older.at(names[0]).type != trees.newer.at(names[0]).type) {
     match.missing = names;
     return match;
   }
@@ -69,15 +71,17 @@ Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& tree
     const SnapshotObject& object = trees.older.at(name);
     const std::optional<TreeName> place = match.in_newer(name);
     const SnapshotObject* successor = place ? trees.newer.find(*place) : nullptr;
-    if (!match.twins.contains(object.id()))
-      if (auto chosen = choose_twin(pair, object, twin_candidates(trees, name, successor), match, steps); !chosen)
+    if (!match.counterparts.contains(object.id()))
+      if (auto chosen = choose_counterpart(pair, object, counterpart_candidates(trees, name, successor), match, steps);
+          !chosen)
         return fail(chosen.error());
-    const auto twin = match.twins.find(object.id());
-    if (place && successor && twin != match.twins.end() && twin->second == successor->id()) kept.insert(*place);
+    const auto counterpart = match.counterparts.find(object.id());
+    if (place && successor && counterpart != match.counterparts.end() && counterpart->second == successor->id())
+      kept.insert(*place);
     else match.missing.push_back(name);
-    if (auto going = steps.advance(); !going) return fail(going.error());
+    if (auto advanced = steps.advance(); !advanced) return fail(advanced.error());
   }
-  std::erase_if(match.surplus, [&](const TreeName& name) { return kept.contains(name); });
+  std::erase_if(match.extra, [&](const TreeName& name) { return kept.contains(name); });
   return match;
 }
 

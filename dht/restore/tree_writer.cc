@@ -20,34 +20,34 @@ class TreeWriter {
   explicit TreeWriter(const RestoreJob& job) : job_(job) {}
 
   Explained<void> write() {
-    job_.steps.total = match_.surplus.size() + match_.modified.size() + match_.missing.size();
+    job_.steps.total = match_.extra.size() + match_.modified.size() + match_.missing.size();
     // Removals come first, to free space.
     for (const auto phase :
-         {&TreeWriter::add_marker, &TreeWriter::remove_surplus, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
-          &TreeWriter::remove_marker, &TreeWriter::remove_spares, &TreeWriter::finish_directories})
+         {&TreeWriter::add_marker, &TreeWriter::remove_extra, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
+          &TreeWriter::remove_marker, &TreeWriter::remove_deferred, &TreeWriter::finish_directories})
       if (auto done = (this->*phase)(); !done) return done;
     Components& parts = job_.volume.components();
     if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
-      return explain(fmt::format("Cannot sync the bricks: {}.", cause_in_words(synced.error())));
+      return explain(fmt::format("Cannot sync the bricks: {}.", errno_message(synced.error())));
     return {};
   }
 
  private:
   // A surplus name that cannot go yet: it leads to a twin, or to a directory with one.
-  struct Spare {
-    TreeName original{}, now{};
+  struct DeferredRemoval {
+    TreeName original{}, current{};
     bool is_used = false;  // it has become a missing name
   };
 
   // Counts a step, or explains why it has failed.
-  Explained<void> conclude(Result<void> step, const PartialTree& tree, const TreeName& name) {
+  Explained<void> finish_step(Result<void> step, const PartialTree& tree, const TreeName& name) {
     if (step) step = job_.steps.advance();
     if (step) return {};
     const int code = step.error().code;
     if (code == ECANCELED) return explain("The restore was interrupted.");
     const std::string cause = code == ESTALE  ? "it has changed meanwhile, or a snapshot has been deleted"
                               : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
-                                              : cause_in_words(step.error());
+                                              : errno_message(step.error());
     return explain(fmt::format("Cannot restore {}: {}.", tree.path_of(name), cause));
   }
 
@@ -58,7 +58,7 @@ class TreeWriter {
     for (const TreeName& name : match_.missing)
       if (auto place = match_.in_newer(name); place && !place->dir.is_none()) return place;
     for (const auto& [id, bytes] : job_.files.rewritten)
-      if (const TreeName& name = newer_.names_of(twins_.at(id)).front(); !name.dir.is_none()) return name;
+      if (const TreeName& name = newer_.names_of(counterparts_.at(id)).front(); !name.dir.is_none()) return name;
     return std::nullopt;
   }
 
@@ -73,7 +73,7 @@ class TreeWriter {
     if (made) marker_ = marker;
     // A restore that just fits goes without it.
     if (made || made.error().code == ENOSPC || made.error().code == EDQUOT) return {};
-    return conclude(fail(made.error()), newer_, marker);
+    return finish_step(fail(made.error()), newer_, marker);
   }
 
   Explained<void> remove_marker() {
@@ -81,19 +81,19 @@ class TreeWriter {
     const auto removed = directory(marker_->dir).and_then([&](const NodePtr& dir) {
       return job_.volume.unlink(dir, marker_->name, kAsRoot);
     });
-    return removed || removed.error().code == ENOENT ? Explained<void>() : conclude(removed, newer_, *marker_);
+    return removed || removed.error().code == ENOENT ? Explained<void>() : finish_step(removed, newer_, *marker_);
   }
 
-  Explained<void> remove_surplus() {
-    std::unordered_set<Id> with_spares;
-    for (auto name = match_.surplus.rbegin(); name != match_.surplus.rend(); ++name) {
+  Explained<void> remove_extra() {
+    std::unordered_set<Id> dirs_with_deferred;
+    for (auto name = match_.extra.rbegin(); name != match_.extra.rend(); ++name) {
       const SnapshotObject& object = newer_.at(*name);
-      if (match_.taken.contains(object.id()) || with_spares.contains(object.id())) {
-        with_spares.insert(name->dir);
-        spare_at_.emplace(*name, spares_.size());
-        spares_of_.emplace(object.id(), spares_.size());
-        spares_.push_back({*name, *name});
-      } else if (auto done = conclude(remove(*name, object), newer_, *name); !done) {
+      if (match_.matched.contains(object.id()) || dirs_with_deferred.contains(object.id())) {
+        dirs_with_deferred.insert(name->dir);
+        deferred_by_name_.emplace(*name, deferred_.size());
+        deferred_by_id_.emplace(object.id(), deferred_.size());
+        deferred_.push_back({*name, *name});
+      } else if (auto done = finish_step(remove(*name, object), newer_, *name); !done) {
         return done;
       }
     }
@@ -104,42 +104,44 @@ class TreeWriter {
   Explained<void> rewrite_files() {
     std::vector<Id> ids = match_.modified;
     std::stable_partition(ids.begin(), ids.end(), [&](const Id& id) {
-      return older_.at(id).attr.blocks < newer_.at(twins_.at(id)).attr.blocks;
+      return older_.at(id).attr.blocks < newer_.at(counterparts_.at(id)).attr.blocks;
     });
     for (const Id& id : ids)
-      if (auto done = conclude(rewrite(older_.at(id)), older_, older_.names_of(id).front()); !done) return done;
+      if (auto done = finish_step(rewrite(older_.at(id)), older_, older_.names_of(id).front()); !done) return done;
     return {};
   }
 
   // From the top, so that no directory is moved into itself.
   Explained<void> add_missing() {
     for (const TreeName& name : match_.missing) {
-      if (auto done = conclude(add(name), older_, name); !done) return done;
+      if (auto done = finish_step(add(name), older_, name); !done) return done;
       ++job_.report.names_restored;
     }
     return {};
   }
 
-  Explained<void> remove_spares() {
-    for (const Spare& spare : spares_) {
-      const auto removed = spare.is_used ? Result<void>() : remove(spare.now, newer_.at(spare.original));
-      if (auto done = conclude(removed, newer_, spare.original); !done) return done;
+  Explained<void> remove_deferred() {
+    for (const DeferredRemoval& removal : deferred_) {
+      const auto removed = removal.is_used ? Result<void>() : remove(removal.current, newer_.at(removal.original));
+      if (auto done = finish_step(removed, newer_, removal.original); !done) return done;
     }
     return {};
   }
 
   // From the bottom, so that users enter a new directory only when all in it has its permissions.
   Explained<void> finish_directories() {
-    for (const Id& id : match_.retimed) unfinished_.insert(twins_.at(id));
+    for (const Id& id : match_.mtime_changed) unfinished_.insert(counterparts_.at(id));
     std::vector<TreeName> names = older_.top_down();
-    std::erase_if(names, [&](const TreeName& name) { return !unfinished_.contains(twins_.at(older_.at(name).id())); });
+    std::erase_if(names,
+                  [&](const TreeName& name) { return !unfinished_.contains(counterparts_.at(older_.at(name).id())); });
     job_.steps.total += names.size();
     for (auto name = names.rbegin(); name != names.rend(); ++name) {
       const SnapshotObject& object = older_.at(*name);
-      const auto written = directory(twins_.at(object.id()))
-                               .and_then([&](const NodePtr& dir) { return job_.volume.getattr(dir, nullptr, kAsRoot); })
-                               .and_then([&](const Entry& live) { return write_over(job_, object, live, nullptr); });
-      if (auto done = conclude(written, older_, *name); !done) return done;
+      const auto written =
+          directory(counterparts_.at(object.id()))
+              .and_then([&](const NodePtr& dir) { return job_.volume.getattr(dir, nullptr, kAsRoot); })
+              .and_then([&](const Entry& live) { return overwrite_object(job_, object, live, nullptr); });
+      if (auto done = finish_step(written, older_, *name); !done) return done;
     }
     return {};
   }
@@ -147,7 +149,7 @@ class TreeWriter {
   Result<void> remove(const TreeName& name, const SnapshotObject& object) {
     const auto dir = directory_to_change(name.dir);
     if (!dir) return fail(dir.error());
-    if (object.type == wire::ObjectType::kFile && !match_.taken.contains(object.id())) {
+    if (object.type == wire::ObjectType::kFile && !match_.matched.contains(object.id())) {
       const auto live = job_.volume.lookup(*dir, name.name, kAsRoot);
       if (!live) return fail(live.error());
       // No snapshot has what was written after the newer one.
@@ -159,20 +161,20 @@ class TreeWriter {
   }
 
   Result<void> rewrite(const SnapshotObject& object) {
-    const SnapshotObject& twin = newer_.at(twins_.at(object.id()));
+    const SnapshotObject& counterpart = newer_.at(counterparts_.at(object.id()));
     if (object.is_directory()) {
-      unfinished_.insert(twin.id());
+      unfinished_.insert(counterpart.id());
       return {};
     }
-    const auto live = file(twin.id());
+    const auto live = file(counterpart.id());
     if (!live) return fail(live.error());
     // What was written after the newer snapshot is not among the changed ranges.
-    if (live->attr.size != twin.attr.size || !have_same_mtime(live->attr, twin.attr)) return fail(ESTALE);
-    if (object.type != wire::ObjectType::kFile) return write_over(job_, object, *live, nullptr);
+    if (live->attr.size != counterpart.attr.size || !have_same_mtime(live->attr, counterpart.attr)) return fail(ESTALE);
+    if (object.type != wire::ObjectType::kFile) return overwrite_object(job_, object, *live, nullptr);
     const auto opened = job_.volume.open(live->node, O_RDWR, kAsRoot);
     if (!opened) return fail(opened.error());
     const auto written = job_.files.rewritten.contains(object.id()) ? rewrite_unnamed(object, *live, *opened)
-                                                                    : write_over(job_, object, *live, *opened);
+                                                                    : overwrite_object(job_, object, *live, *opened);
     job_.volume.release(*opened, kAsRoot);
     return written;
   }
@@ -186,7 +188,7 @@ class TreeWriter {
           [&](const NodePtr& dir) { return job_.volume.unlink(dir, name.name, kAsRoot, live.node->id()); });
       if (!unlinked) return unlinked;
     }
-    if (auto written = write_over(job_, object, live, opened); !written) return written;
+    if (auto written = overwrite_object(job_, object, live, opened); !written) return written;
     for (const TreeName& name : names) {
       const auto linked = directory(name.dir).and_then(
           [&](const NodePtr& dir) { return job_.volume.link(live.node, dir, name.name, kAsRoot); });
@@ -197,36 +199,36 @@ class TreeWriter {
 
   Result<void> add(const TreeName& name) {
     const SnapshotObject& object = older_.at(name);
-    const TreeName place{name.dir.is_none() ? Id{} : twins_.at(name.dir), name.name};
-    if (const auto in_way = spare_at_.find(place); in_way != spare_at_.end())
-      if (auto moved = move(spares_[in_way->second], {place.dir, temporary_name()}); !moved) return moved;
+    const TreeName place{name.dir.is_none() ? Id{} : counterparts_.at(name.dir), name.name};
+    if (const auto in_way = deferred_by_name_.find(place); in_way != deferred_by_name_.end())
+      if (auto moved = move(deferred_[in_way->second], {place.dir, temporary_name()}); !moved) return moved;
     const auto dir = directory_to_change(place.dir);
     if (!dir) return fail(dir.error());
-    const auto twin = twins_.find(object.id());
-    if (twin == twins_.end())
-      return bring_back(job_, object, *dir, place.name).map([&](const NodePtr& made) {
-        twins_.emplace(object.id(), made->id());
+    const auto counterpart = counterparts_.find(object.id());
+    if (counterpart == counterparts_.end())
+      return recreate_object(job_, object, *dir, place.name).map([&](const NodePtr& made) {
+        counterparts_.emplace(object.id(), made->id());
         note_place(made->id(), object, place);
         if (object.is_directory()) directories_.emplace(made->id(), made);
       });
-    if (const auto spare = spares_of_.extract(twin->second)) {
-      spares_[spare.mapped()].is_used = true;
-      return move(spares_[spare.mapped()], place);
+    if (const auto removal = deferred_by_id_.extract(counterpart->second)) {
+      deferred_[removal.mapped()].is_used = true;
+      return move(deferred_[removal.mapped()], place);
     }
-    const auto live = file(twin->second);
+    const auto live = file(counterpart->second);
     if (!live) return fail(live.error());
     return job_.volume.link(live->node, *dir, place.name, kAsRoot).map([](const Entry&) {});
   }
 
-  Result<void> move(Spare& spare, const TreeName& to) {
-    const SnapshotObject& object = newer_.at(spare.original);
-    const auto from_dir = directory_to_change(spare.now.dir), to_dir = directory_to_change(to.dir);
+  Result<void> move(DeferredRemoval& removal, const TreeName& to) {
+    const SnapshotObject& object = newer_.at(removal.original);
+    const auto from_dir = directory_to_change(removal.current.dir), to_dir = directory_to_change(to.dir);
     if (!from_dir || !to_dir) return fail(from_dir ? to_dir.error() : from_dir.error());
     const auto renamed =
-        job_.volume.rename(*from_dir, spare.now.name, *to_dir, to.name, RENAME_NOREPLACE, kAsRoot, object.id());
+        job_.volume.rename(*from_dir, removal.current.name, *to_dir, to.name, RENAME_NOREPLACE, kAsRoot, object.id());
     if (!renamed) return renamed;
-    spare_at_.erase(spare.now);
-    spare.now = to;
+    deferred_by_name_.erase(removal.current);
+    removal.current = to;
     note_place(object.id(), object, to);
     return {};
   }
@@ -267,13 +269,13 @@ class TreeWriter {
   const RestoreJob& job_;
   const TreeMatch& match_ = job_.match;
   const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
-  std::unordered_map<Id, Id> twins_ = match_.twins;  // and what has been brought back
+  std::unordered_map<Id, Id> counterparts_ = match_.counterparts;  // and what has been brought back
 
   // All ids below are live ones.
   std::optional<TreeName> marker_;
-  std::vector<Spare> spares_;  // the deepest first
-  std::map<TreeName, size_t> spare_at_;
-  std::multimap<Id, size_t> spares_of_;          // the unused ones
+  std::vector<DeferredRemoval> deferred_;  // the deepest first
+  std::map<TreeName, size_t> deferred_by_name_;
+  std::multimap<Id, size_t> deferred_by_id_;     // the unused ones
   std::unordered_map<Id, TreeName> new_places_;  // of files
   std::unordered_map<Id, NodePtr> directories_;
   std::unordered_set<Id> unfinished_;  // directories whose attributes have to be set

@@ -10,7 +10,7 @@ namespace {
 
 class VolumeChanges {
  public:
-  VolumeChanges(const SnapshotPair& pair, StepCount& steps, OtherLinks other_links)
+  VolumeChanges(const SnapshotPair& pair, ProgressCounter& steps, OtherLinks other_links)
       : pair_(pair), steps_(steps), other_links_(other_links) {}
 
   Result<ChangedTrees> find() && {
@@ -22,10 +22,10 @@ class VolumeChanges {
     steps_.total += pair_.changed.size();
     for (const auto& [id, bricks] : pair_.changed) {
       if (auto examined = examine(id, bricks); !examined) return fail(examined.error());
-      if (auto going = steps_.advance(); !going) return fail(going.error());
+      if (auto advanced = steps_.advance(); !advanced) return fail(advanced.error());
     }
     if (auto examined = examine_unrecorded(); !examined) return fail(examined.error());
-    while (!to_name_.empty())
+    while (!unnamed_.empty())
       if (auto named = find_names(); !named) return fail(named.error());
     older_.tree.prune();
     newer_.tree.prune();
@@ -40,7 +40,7 @@ class VolumeChanges {
     Result<const SnapshotObject*> directory(const Id& id) {
       auto known = directories.find(id);
       if (known == directories.end()) {
-        auto found = whole_or_none(reader.directory(id, kAsRoot));
+        auto found = complete_or_none(reader.directory(id, kAsRoot));
         if (!found) return fail(found.error());
         known = directories.emplace(id, std::move(*found)).first;
       }
@@ -62,7 +62,7 @@ class VolumeChanges {
       if (found->entry.type == wire::ObjectType::kDirectory) return examine_directory(id);
       if (side == &older_ && found->entry.attr.nlink > 0) {  // or else all of its names are among the changed ones
         file_hints_[id] = {found->entry.parent, found->name};
-        want_name(id);
+        require_name(id);
       }
       break;
     }
@@ -82,15 +82,17 @@ class VolumeChanges {
 
   Result<void> examine_directory(const Id& id) {
     if (!examined_.insert(id).second) return {};
-    const auto was = older_.directory(id), is = newer_.directory(id);
-    if (!was || !is) return fail(was ? is.error() : was.error());
-    if (*was && *is) {
-      want_name(id);
-      return pair_.changed_names(**was, **is, steps_).and_then([&](const auto& names) { return add_names(id, names); });
+    const auto before = older_.directory(id), after = newer_.directory(id);
+    if (!before || !after) return fail(before ? after.error() : before.error());
+    if (*before && *after) {
+      require_name(id);
+      return pair_.changed_names(**before, **after, steps_).and_then([&](const auto& names) {
+        return add_names(id, names);
+      });
     }
-    const SnapshotObject* only = *was ? *was : *is;
+    const SnapshotObject* only = *before ? *before : *after;
     if (!only) return {};
-    Side& side = *was ? older_ : newer_;
+    Side& side = *before ? older_ : newer_;
     return for_each_child(side.reader, *only, steps_, [&](const SnapshotObject& child) {
       add(side, child);
       return Result<void>();
@@ -106,7 +108,7 @@ class VolumeChanges {
       const auto resolved = side->reader.resolve(**dir, names, kAsRoot);
       if (!resolved) return fail(resolved.error());
       for (const SnapshotName& name : *resolved) {
-        const auto child = whole_or_none(side->reader.follow(**dir, name, kAsRoot));
+        const auto child = complete_or_none(side->reader.follow(**dir, name, kAsRoot));
         if (!child) return fail(child.error());
         if (const MaybeObject& object = *child) add(*side, *object);
       }
@@ -117,17 +119,17 @@ class VolumeChanges {
   void add(Side& side, const SnapshotObject& object) {
     side.tree.add({object.dir, object.name}, object);
     if (object.is_directory() && !examined_.contains(object.id())) named_directories_.push_back(object.id());
-    want_name(object.dir);
-    want_name(object.id());
+    require_name(object.dir);
+    require_name(object.id());
   }
 
-  void want_name(const Id& id) {
-    if (wanted_.insert(id).second) to_name_.push_back(id);
+  void require_name(const Id& id) {
+    if (ever_unnamed_.insert(id).second) unnamed_.push_back(id);
   }
 
   bool lacks_name(const Id& id) const {
-    const bool was = older_.tree.find(id) != nullptr, is = newer_.tree.find(id) != nullptr;
-    return was == is ? !was : (was ? older_ : newer_).tree.has_other_names(id);
+    const bool before = older_.tree.find(id) != nullptr, after = newer_.tree.find(id) != nullptr;
+    return before == after ? !before : (before ? older_ : newer_).tree.has_other_names(id);
   }
 
   // Either part may be missing, or wrong.
@@ -163,13 +165,13 @@ class VolumeChanges {
     const std::optional<StatById>& found = *answer;
     if (!found || found->entry.type != known->type) return {};
     other.attr = found->entry.attr;
-    const SnapshotObject was = lost != nullptr ? *known : other, is = lost != nullptr ? other : *known;
-    const auto needs_name = other_links_ == OtherLinks::kOneName ? true : pair_.differ(was, is, steps_);
+    const SnapshotObject before = lost != nullptr ? *known : other, after = lost != nullptr ? other : *known;
+    const auto needs_name = other_links_ == OtherLinks::kOneName ? true : pair_.differ(before, after, steps_);
     if (!needs_name) return fail(needs_name.error());
     if (*needs_name) return try_hint({found->entry.parent, found->name});
     const TreeName placeholder{kRootId, "/" + id.hex()};
-    older_.tree.add(placeholder, was);
-    newer_.tree.add(placeholder, is);
+    older_.tree.add(placeholder, before);
+    newer_.tree.add(placeholder, after);
     return {};
   }
 
@@ -177,9 +179,9 @@ class VolumeChanges {
   Result<void> find_names() {
     std::unordered_set<Id> sought;
     std::set<Id> hinted;
-    while (!to_name_.empty()) {
-      const Id id = to_name_.back();
-      to_name_.pop_back();
+    while (!unnamed_.empty()) {
+      const Id id = unnamed_.back();
+      unnamed_.pop_back();
       if (!lacks_name(id)) continue;
       const auto hint = hint_for(id);
       if (!hint) return fail(hint.error());
@@ -205,19 +207,19 @@ class VolumeChanges {
   }
 
   const SnapshotPair& pair_;
-  StepCount& steps_;
+  ProgressCounter& steps_;
   const OtherLinks other_links_;
   Side older_{pair_.older}, newer_{pair_.newer};
   std::unordered_map<Id, TreeName> file_hints_;
   std::vector<Id> named_directories_;  // that were not in examined_ when they got a name
   std::unordered_set<Id> examined_;    // directories
-  std::vector<Id> to_name_;
-  std::unordered_set<Id> wanted_;  // all that have ever been in to_name_
+  std::vector<Id> unnamed_;
+  std::unordered_set<Id> ever_unnamed_;  // all that have ever been in unnamed_
 };
 
 }  // namespace
 
-Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, StepCount& steps, OtherLinks other_links) {
+Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, ProgressCounter& steps, OtherLinks other_links) {
   return VolumeChanges(pair, steps, other_links).find();
 }
 

@@ -15,8 +15,8 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr int64_t kLooksForAbandoned = 10;       // within abandoned_ms
-constexpr int64_t kScheduledPatienceMs = 5'000;  // short, because the other duties wait
+constexpr int64_t kAbandonChecksPerTimeout = 10;     // within abandon_timeout_ms
+constexpr int64_t kScheduledRetryTimeoutMs = 5'000;  // short, because the other duties wait
 
 }  // namespace
 
@@ -32,50 +32,50 @@ SnapshotAgent::~SnapshotAgent() {
 
 void SnapshotAgent::run() {
   do {
-    follow_map();
-    if (map_) do_what_is_due(*map_);
+    refresh_map();
+    if (map_) run_due_tasks(*map_);
     else volume_.reset();
-  } while (thread_.wait(map_ ? options_.look_ms : options_.spread_ms));
+  } while (thread_.wait(map_ ? options_.poll_interval_ms : options_.sync_interval_ms));
   volume_.reset();
   stop_limit_.note_ended();
 }
 
-void SnapshotAgent::follow_map() {
+void SnapshotAgent::refresh_map() {
   const uint64_t taken = brick_.maps_taken();
   if (std::exchange(maps_taken_, taken) == taken) return;
   map_.reset();
   const std::string json = brick_.map();
   if (json.find(kSnapshotsOption) == std::string::npos) return;  // spares other volumes the parsing
   auto map = VolumeMap::parse(json);
-  if (!report("read_map", map.map([](const VolumeMap&) {}))) return;
+  if (!log_outcome("read_map", map.map([](const VolumeMap&) {}))) return;
   if (map->root_home != brick_.ordinal || !map->started || !map->options.contains(kSnapshotsOption)) return;
   const auto schedule = SnapshotSchedule::of(map->options);
-  report("read_schedule", schedule.map([](const SnapshotSchedule&) {}));
+  log_outcome("read_schedule", schedule.map([](const SnapshotSchedule&) {}));
   schedule_ = schedule.value_or(SnapshotSchedule{});
   map_ = std::move(*map);
 }
 
-void SnapshotAgent::do_what_is_due(const VolumeMap& map) {
+void SnapshotAgent::run_due_tasks(const VolumeMap& map) {
   const auto is_take_due = [this] {
-    return boottime_ms() >= take_at_ms_ && schedule_.is_due(list_, std::time(nullptr));
+    return boottime_ms() >= next_take_ms_ && schedule_.is_due(list_, std::time(nullptr));
   };
-  if (boottime_ms() < spread_at_ms_ && !is_take_due()) return;
-  const bool is_current = report("spread_list", spread(map));
-  spread_at_ms_ = boottime_ms() + options_.spread_ms;
-  if (!is_current) {
+  if (boottime_ms() < next_sync_ms_ && !is_take_due()) return;
+  const bool is_authoritative = log_outcome("spread_list", sync_list(map));
+  next_sync_ms_ = boottime_ms() + options_.sync_interval_ms;
+  if (!is_authoritative) {
     volume_.reset();  // its map may have addresses that are no more
-    take_at_ms_ = std::max(take_at_ms_, spread_at_ms_);
+    next_take_ms_ = std::max(next_take_ms_, next_sync_ms_);
     return;
   }
-  if (is_take_due() && !report("run_schedule", take_scheduled()))
-    take_at_ms_ = boottime_ms() + std::min(options_.again_ms, schedule_.rules.front().period_s * 1000);
-  if (boottime_ms() >= abort_at_ms_) {
-    report("abort_abandoned", abort_abandoned());
-    abort_at_ms_ = boottime_ms() + options_.abandoned_ms / kLooksForAbandoned;
+  if (is_take_due() && !log_outcome("run_schedule", take_scheduled()))
+    next_take_ms_ = boottime_ms() + std::min(options_.retry_delay_ms, schedule_.rules.front().period_s * 1000);
+  if (boottime_ms() >= next_abort_ms_) {
+    log_outcome("abort_abandoned", abort_abandoned());
+    next_abort_ms_ = boottime_ms() + options_.abandon_timeout_ms / kAbandonChecksPerTimeout;
   }
 }
 
-Explained<void> SnapshotAgent::spread(const VolumeMap& map) {
+Explained<void> SnapshotAgent::sync_list(const VolumeMap& map) {
   if (!volume_) {
     client::ClientOptions client = options_.client;
     client.secret = brick_.servers_key();
@@ -85,7 +85,7 @@ Explained<void> SnapshotAgent::spread(const VolumeMap& map) {
     if (!opened) return explain(opened.error());
     volume_ = std::move(*opened);
   }
-  return spread_snapshot_list(*volume_).map([this](const FoundSnapshots& found) { list_ = found.list; });
+  return sync_snapshot_list(*volume_).map([this](const MergedSnapshotList& found) { list_ = found.list; });
 }
 
 Explained<void> SnapshotAgent::take_scheduled() {
@@ -95,7 +95,7 @@ Explained<void> SnapshotAgent::take_scheduled() {
   }
   const auto taken = take_snapshot(*volume_, {.name = kScheduledSnapshotName,
                                               .is_scheduled = true,
-                                              .patience_ms = kScheduledPatienceMs,
+                                              .retry_timeout_ms = kScheduledRetryTimeoutMs,
                                               .stop = thread_.stop_token()});
   if (!taken) return explain(taken.error());
   spdlog::info("snapshot_scheduled name={}", taken->name);
@@ -115,7 +115,7 @@ Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   const std::vector<Snapshot>& all = found->list.snapshots;
   if (all.size() + 1 < kSnapshotsMax && std::ranges::any_of(all, is_recent_undo)) return {};
   std::vector<Snapshot> expired = schedule_.expired(found->list);
-  spare_used(expired, all.size());
+  defer_snapshots_in_use(expired, all.size());
   for (const Snapshot& snapshot : expired) {
     if (count_max-- == 0 || thread_.stop_token().stop_requested()) break;
     if (auto deleted = delete_snapshot(*volume_, snapshot.name); !deleted) return deleted;
@@ -124,22 +124,22 @@ Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   return {};
 }
 
-void SnapshotAgent::spare_used(std::vector<Snapshot>& expired, size_t listed) {
-  const std::map<uint32_t, int64_t> spared_before = std::exchange(spared_since_ms_, {});
+void SnapshotAgent::defer_snapshots_in_use(std::vector<Snapshot>& expired, size_t listed) {
+  const std::map<uint32_t, int64_t> deferred_before = std::exchange(deferred_since_ms_, {});
   if (expired.empty()) return;
   const int64_t period_ms = schedule_.rules.front().period_s * 1000;
   const auto used = snapshots_in_use(*volume_, std::clamp(period_ms, options_.in_use_min_ms, options_.in_use_max_ms));
-  report("find_used", used.map([](const auto&) {}));
+  log_outcome("find_used", used.map([](const auto&) {}));
   // Two places stay free, for the next scheduled snapshot and a manual one. The newest are spared first.
   size_t kept = listed - expired.size();
   for (size_t at = expired.size(); at-- > 0 && kept + 2 < kSnapshotsMax;) {
     const Snapshot& snapshot = expired[at];
     if (used && !used->contains(snapshot.number)) continue;
-    const auto before = spared_before.find(snapshot.number);
-    const int64_t since_ms = before != spared_before.end() ? before->second : boottime_ms();
-    spared_since_ms_[snapshot.number] = since_ms;
-    if (boottime_ms() - since_ms >= options_.spared_max_ms) continue;
-    if (before == spared_before.end()) spdlog::info("snapshot_spared name={}", snapshot.name);
+    const auto before = deferred_before.find(snapshot.number);
+    const int64_t since_ms = before != deferred_before.end() ? before->second : boottime_ms();
+    deferred_since_ms_[snapshot.number] = since_ms;
+    if (boottime_ms() - since_ms >= options_.deferral_max_ms) continue;
+    if (before == deferred_before.end()) spdlog::info("snapshot_spared name={}", snapshot.name);
     expired.erase(expired.begin() + static_cast<ptrdiff_t>(at));
     ++kept;
   }
@@ -155,7 +155,7 @@ Explained<void> SnapshotAgent::abort_abandoned() {
     if (!brick.snapshots.has_value()) continue;
     // If a wrong clock ends a live attempt, its taker begins another.
     const int64_t age_s = std::abs(std::time(nullptr) - brick.snapshots->incomplete_since);
-    if (age_s >= options_.abandoned_ms / 1000) number = std::max(number, brick.snapshots->incomplete);
+    if (age_s >= options_.abandon_timeout_ms / 1000) number = std::max(number, brick.snapshots->incomplete);
   }
   if (number < list_.next) return {};
   return abort_snapshots(*volume_, static_cast<uint32_t>(number)).map([number] {
@@ -163,11 +163,11 @@ Explained<void> SnapshotAgent::abort_abandoned() {
   });
 }
 
-bool SnapshotAgent::report(const char* duty, const Explained<void>& outcome) {
+bool SnapshotAgent::log_outcome(const char* task, const Explained<void>& outcome) {
   const std::string error = outcome ? "" : outcome.error();
-  const bool is_news = std::exchange(last_errors_[duty], error) != error;
-  if (!outcome && is_news && !thread_.stop_token().stop_requested())
-    spdlog::warn("snapshot_agent_failed duty={} reason=\"{}\"", duty, error);
+  const bool is_new_error = std::exchange(last_errors_[task], error) != error;
+  if (!outcome && is_new_error && !thread_.stop_token().stop_requested())
+    spdlog::warn("snapshot_agent_failed duty={} reason=\"{}\"", task, error);
   return outcome.has_value();
 }
 

@@ -17,14 +17,14 @@ namespace voldfs::dht {
 class Volume;
 
 struct SnapshotAgentOptions {
-  client::ClientOptions client{};  // without a secret
-  int64_t look_ms = 500;           // at the brick's map and the clock
-  int64_t spread_ms = 3'000;       // between two exchanges of the bricks' lists
-  int64_t again_ms = 30'000;       // until a scheduled snapshot that has failed is tried again, or its period if less
-  int64_t abandoned_ms = 600'000;  // an attempt that is older has lost its taker
+  client::ClientOptions client{};    // without a secret
+  int64_t poll_interval_ms = 500;    // at the brick's map and the clock
+  int64_t sync_interval_ms = 3'000;  // between two exchanges of the bricks' lists
+  int64_t retry_delay_ms = 30'000;   // until a scheduled snapshot that has failed is tried again, or its period if less
+  int64_t abandon_timeout_ms = 600'000;  // an attempt that is older has lost its taker
   // A snapshot is in use for one period of the schedule after a client has last used it, but within these bounds.
   int64_t in_use_min_ms = 10'000, in_use_max_ms = 600'000;
-  int64_t spared_max_ms = 86'400'000;  // for which an expired snapshot stays because it is in use
+  int64_t deferral_max_ms = 86'400'000;  // for which an expired snapshot stays because it is in use
 };
 
 // Runs the schedule, passes the list of snapshots between the bricks, and aborts abandoned attempts. It is idle and
@@ -46,16 +46,16 @@ class SnapshotAgent {
 
  private:
   void run();
-  void follow_map();
-  void do_what_is_due(const VolumeMap& map);
-  Explained<void> spread(const VolumeMap& map);
+  void refresh_map();
+  void run_due_tasks(const VolumeMap& map);
+  Explained<void> sync_list(const VolumeMap& map);
   Explained<void> take_scheduled();
   Explained<void> delete_expired(size_t count_max);
   // Removes those that are in use from `expired`, which are some of `listed` snapshots.
-  void spare_used(std::vector<Snapshot>& expired, size_t listed);
+  void defer_snapshots_in_use(std::vector<Snapshot>& expired, size_t listed);
   Explained<void> abort_abandoned();
   // Logs an error, unless it is the same as the last time. Returns whether there is none.
-  bool report(const char* duty, const Explained<void>& outcome);
+  bool log_outcome(const char* task, const Explained<void>& outcome);
 
   const Brick brick_;
   const SnapshotAgentOptions options_;
@@ -66,9 +66,9 @@ class SnapshotAgent {
   SnapshotSchedule schedule_;
   std::unique_ptr<Volume> volume_;
   SnapshotList list_;
-  int64_t spread_at_ms_ = 0, take_at_ms_ = 0, abort_at_ms_ = 0;  // at the earliest
-  std::map<std::string, std::string> last_errors_;               // by duty
-  std::map<uint32_t, int64_t> spared_since_ms_;                  // by the number of an expired snapshot
+  int64_t next_sync_ms_ = 0, next_take_ms_ = 0, next_abort_ms_ = 0;  // at the earliest
+  std::map<std::string, std::string> last_errors_;                   // by duty
+  std::map<uint32_t, int64_t> deferred_since_ms_;                    // by the number of an expired snapshot
 
   StopLimit stop_limit_;
   BackgroundThread thread_;

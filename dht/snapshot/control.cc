@@ -11,11 +11,11 @@ namespace {
 constexpr uint32_t kControlOpenMs = 8'000;  // longer than an election
 
 // Has the root's home take the step, and tells the other bricks.
-Explained<void> decide_at_home(Volume& volume, wire::SnapshotStep step, uint32_t number) {
+Explained<void> decide_at_root_home(Volume& volume, wire::SnapshotStep step, uint32_t number) {
   const ControlCalls calls(volume);
-  const Answer answer = calls.step_at(calls.home(), {.step = step, .snapshot = number});
-  if (!answer.status) return explain(calls.why(answer));
-  static_cast<void>(spread_snapshot_list(volume));  // it is decided, and the home's agent spreads it too
+  const Answer answer = calls.send_step_to(calls.root_home(), {.step = step, .snapshot = number});
+  if (!answer.status) return explain(calls.describe_error(answer));
+  static_cast<void>(sync_snapshot_list(volume));  // it is decided, and the home's agent spreads it too
   return {};
 }
 
@@ -30,45 +30,45 @@ Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::Cli
   return Volume::open(std::move(map), std::move(secret), std::move(all), kControlOpenMs);
 }
 
-Explained<FoundSnapshots> list_snapshots(Volume& volume) {
+Explained<MergedSnapshotList> list_snapshots(Volume& volume) {
   const ControlCalls calls(volume);
-  const std::vector<Answer> lists = calls.lists();
-  FoundSnapshots found = calls.merged(lists);
-  if (found.unanswered.size() == lists.size()) return explain(joined(found.unanswered, " "));
+  const std::vector<Answer> lists = calls.fetch_lists();
+  MergedSnapshotList found = calls.merge_lists(lists);
+  if (found.brick_errors.size() == lists.size()) return explain(joined(found.brick_errors, " "));
   return found;
 }
 
-Explained<FoundSnapshots> spread_snapshot_list(Volume& volume) {
+Explained<MergedSnapshotList> sync_snapshot_list(Volume& volume) {
   const ControlCalls calls(volume);
-  std::vector<Answer> lists = calls.lists();
-  FoundSnapshots found = calls.merged(lists);
-  if (found.unanswered.size() == lists.size()) return explain(joined(found.unanswered, " "));
-  std::vector<Answer> newer = calls.pass_on(found.list, lists);
-  if (newer.empty() && found.is_current) return found;
+  std::vector<Answer> lists = calls.fetch_lists();
+  MergedSnapshotList found = calls.merge_lists(lists);
+  if (found.brick_errors.size() == lists.size()) return explain(joined(found.brick_errors, " "));
+  std::vector<Answer> newer = calls.push_list(found.list, lists);
+  if (newer.empty() && found.is_authoritative) return found;
 
   for (Answer& answer : newer) *std::ranges::find(lists, answer.ordinal, &Answer::ordinal) = std::move(answer);
-  found = calls.merged(lists);
-  if (found.is_current) return found;
-  return explain("The brick that decides about snapshots is needed. " + joined(found.unanswered, " "));
+  found = calls.merge_lists(lists);
+  if (found.is_authoritative) return found;
+  return explain("The brick that decides about snapshots is needed. " + joined(found.brick_errors, " "));
 }
 
 Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id& id) {
-  const auto found = spread_snapshot_list(volume);
+  const auto found = sync_snapshot_list(volume);
   if (!found) return explain(found.error());
   const Snapshot* snapshot = found->list.find(name);
   if (snapshot == nullptr)
     return explain(fmt::format("Volume {} has no snapshot {}.", volume.map()->name, quote_for_message(name)));
   if (!id.is_none() && snapshot->id != id)
     return explain(fmt::format("Snapshot {} has been replaced meanwhile, and was not deleted.", name));
-  return decide_at_home(volume, wire::SnapshotStep::kDelete, snapshot->number);
+  return decide_at_root_home(volume, wire::SnapshotStep::kDelete, snapshot->number);
 }
 
 Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms) {
   const ControlCalls calls(volume);
   std::set<uint32_t> numbers;
-  for (const Answer& answer : calls.step(calls.bricks(), {.step = wire::SnapshotStep::kLastUses})) {
+  for (const Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kLastUses})) {
     if (answer.status == fail(EINVAL)) continue;  // the brick does not know the step
-    if (!answer.status) return explain(calls.why(answer));
+    if (!answer.status) return explain(calls.describe_error(answer));
     const auto uses = wire::parse_array<wire::SnapshotUse>(answer.reply.data);
     if (!uses) return explain(fmt::format("The answer of brick {} cannot be read.", answer.ordinal));
     for (const wire::SnapshotUse& use : *uses)
@@ -78,11 +78,11 @@ Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms
 }
 
 Explained<void> abort_snapshots(Volume& volume, uint32_t number) {
-  const auto found = spread_snapshot_list(volume);
+  const auto found = sync_snapshot_list(volume);
   if (!found) return explain(found.error());
   // A former home may be the only one to know that it has committed one of them.
-  if (!found->unanswered.empty()) return explain(joined(found->unanswered, " "));
-  return decide_at_home(volume, wire::SnapshotStep::kAbort, number);
+  if (!found->brick_errors.empty()) return explain(joined(found->brick_errors, " "));
+  return decide_at_root_home(volume, wire::SnapshotStep::kAbort, number);
 }
 
 }  // namespace voldfs::dht

@@ -19,21 +19,21 @@ namespace voldfs::dht {
 // For anything but reading, the secret in `options` must be the servers' key.
 Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::ClientOptions options);
 
-struct FoundSnapshots {
+struct MergedSnapshotList {
   SnapshotList list{};
-  std::vector<std::string> unanswered{};  // a sentence for each brick whose list is not in it
-  bool is_current = false;                // the root's home has answered, which decides
+  std::vector<std::string> brick_errors{};  // a sentence for each brick whose list is not in it
+  bool is_authoritative = false;            // the root's home has answered, which decides
 };
 
 // Merges the lists of the bricks that answer. Fails if none does.
-Explained<FoundSnapshots> list_snapshots(Volume& volume);
+Explained<MergedSnapshotList> list_snapshots(Volume& volume);
 
 struct NewSnapshot {
   std::string name{};
   bool has_timestamp = true;  // the name gets snapshot_timestamp()
   bool is_scheduled = false;
-  int64_t patience_ms = 60'000;  // for how long attempts are repeated while a brick is not ready
-  std::stop_token stop{};        // ends that early
+  int64_t retry_timeout_ms = 60'000;  // for how long attempts are repeated while a brick is not ready
+  std::stop_token stop{};             // ends that early
 };
 
 // Refuses a bad name, one that is taken, and one snapshot too many. take_snapshot() does this first.
@@ -55,6 +55,6 @@ Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms
 Explained<void> abort_snapshots(Volume& volume, uint32_t number);
 
 // Gives every brick that answers what the others' lists have. Fails without the root's home.
-Explained<FoundSnapshots> spread_snapshot_list(Volume& volume);
+Explained<MergedSnapshotList> sync_snapshot_list(Volume& volume);
 
 }  // namespace voldfs::dht

@@ -15,17 +15,18 @@ std::vector<Answer> ControlCalls::ask(const std::vector<SubvolumeId>& bricks, co
       bricks, [&](SubvolumeId) { return request; }, unless_down({}));
 }
 
-std::vector<Answer> ControlCalls::step(const std::vector<SubvolumeId>& bricks, const wire::SnapshotControlBody& body,
-                                       std::span<const std::byte> data) const {
+std::vector<Answer> ControlCalls::send_step(const std::vector<SubvolumeId>& bricks,
+                                            const wire::SnapshotControlBody& body,
+                                            std::span<const std::byte> data) const {
   return ask(bricks, wire::Request(wire::Op::kSnapshotControl, body, {}, {}, data));
 }
 
-Answer ControlCalls::step_at(SubvolumeId brick, const wire::SnapshotControlBody& body,
-                             std::span<const std::byte> data) const {
-  return std::move(step({brick}, body, data).front());
+Answer ControlCalls::send_step_to(SubvolumeId brick, const wire::SnapshotControlBody& body,
+                                  std::span<const std::byte> data) const {
+  return std::move(send_step({brick}, body, data).front());
 }
 
-Result<void> ControlCalls::follow_maps(const std::vector<Answer>& answers) const {
+Result<void> ControlCalls::refresh_map(const std::vector<Answer>& answers) const {
   for (const Answer& answer : answers) {
     if (answer.reply.header.map_version <= topology_.map()->version) continue;
     if (auto fetched = topology_.fetch_map(answer.ordinal); !fetched) return fetched;
@@ -33,43 +34,43 @@ Result<void> ControlCalls::follow_maps(const std::vector<Answer>& answers) const
   return {};
 }
 
-std::vector<Answer> ControlCalls::lists() const {
+std::vector<Answer> ControlCalls::fetch_lists() const {
   const wire::Request request(wire::Op::kSnapshotRead, wire::SnapshotReadBody{.query = wire::SnapshotQuery::kList});
   const std::vector<SubvolumeId> asked = bricks();
   std::vector<Answer> answers = ask(asked, request);
-  if (follow_maps(answers) && bricks() != asked) return ask(bricks(), request);
+  if (refresh_map(answers) && bricks() != asked) return ask(bricks(), request);
   return answers;
 }
 
-Explained<SnapshotList> ControlCalls::list_in(const Answer& answer) const {
-  if (!answer.status) return explain(why(answer));
+Explained<SnapshotList> ControlCalls::parse_list(const Answer& answer) const {
+  if (!answer.status) return explain(describe_error(answer));
   auto list = SnapshotList::parse({reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size()});
   if (!list) return explain(name_of(answer.ordinal) + " has a list of snapshots that this release cannot read.");
   return std::move(*list);
 }
 
-FoundSnapshots ControlCalls::merged(const std::vector<Answer>& lists) const {
-  FoundSnapshots found;
+MergedSnapshotList ControlCalls::merge_lists(const std::vector<Answer>& lists) const {
+  MergedSnapshotList found;
   for (const Answer& answer : lists) {
-    if (const auto list = list_in(answer)) {
+    if (const auto list = parse_list(answer)) {
       found.list.merge(*list);
-      found.is_current |= answer.ordinal == home();
+      found.is_authoritative |= answer.ordinal == root_home();
     } else {
-      found.unanswered.push_back(list.error());
+      found.brick_errors.push_back(list.error());
     }
   }
   return found;
 }
 
-std::vector<Answer> ControlCalls::pass_on(const SnapshotList& list, const std::vector<Answer>& lists) const {
+std::vector<Answer> ControlCalls::push_list(const SnapshotList& list, const std::vector<Answer>& lists) const {
   std::vector<SubvolumeId> behind;
   for (const Answer& answer : lists)
-    if (has_replied(answer) && list_in(answer) != list) behind.push_back(answer.ordinal);
+    if (has_replied(answer) && parse_list(answer) != list) behind.push_back(answer.ordinal);
   const std::string json = list.to_json();
-  return step(behind, {.step = wire::SnapshotStep::kMerge}, std::as_bytes(std::span(json)));
+  return send_step(behind, {.step = wire::SnapshotStep::kMerge}, std::as_bytes(std::span(json)));
 }
 
-std::string ControlCalls::why(const Answer& answer) const {
+std::string ControlCalls::describe_error(const Answer& answer) const {
   const std::string brick = name_of(answer.ordinal);
   const Error error = answer.status.error();
   if (!has_replied(answer) || !error.is_errno()) return brick + " does not answer.";

@@ -12,7 +12,7 @@ namespace voldfs::dht {
 namespace {
 
 // A restart or a failover is waited out, and a longer outage is not.
-Caller snapshot_reading(const Caller& caller) { return caller.only_if_up ? caller : unless_down(caller); }
+Caller with_outage_timeout(const Caller& caller) { return caller.only_if_up ? caller : unless_down(caller); }
 
 wire::SnapshotReadBody query_about(wire::SnapshotQuery query, const SnapshotObject& object, uint64_t offset = 0) {
   return {.query = query, .offset = offset, .dir = object.is_directory() ? Id{} : object.dir, .object = object.ref};
@@ -23,7 +23,7 @@ std::string_view name_in_query(const SnapshotObject& object) {
 }
 
 // For an object that the snapshot is known to have.
-Error lost_if_absent(Error error) { return error.code == ENOENT ? Error(EIO) : error; }
+Error eio_if_absent(Error error) { return error.code == ENOENT ? Error(EIO) : error; }
 
 Result<wire::SnapshotEntry> stat_in_reply(const wire::Reply& reply) {
   auto entry = reply.body<wire::SnapshotEntry>();
@@ -55,7 +55,7 @@ Result<SnapshotList> SnapshotReader::list_snapshots(Topology& topology, Rpc& rpc
   const auto make = [](SubvolumeId) {
     return wire::Request(wire::Op::kSnapshotRead, wire::SnapshotReadBody{.query = wire::SnapshotQuery::kList});
   };
-  const std::vector<Answer> answers = rpc.ask(topology.all_ordinals(), make, snapshot_reading(caller));
+  const std::vector<Answer> answers = rpc.ask(topology.all_ordinals(), make, with_outage_timeout(caller));
   std::set<std::string_view> texts;  // as a rule they are all the same
   for (const Answer& answer : answers)
     if (answer.status) texts.emplace(reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size());
@@ -79,7 +79,7 @@ std::vector<SubvolumeId> SnapshotReader::bricks() const {
   return ordinals;
 }
 
-Error SnapshotReader::error_for(Error error, const Caller& caller) const {
+Error SnapshotReader::translate_error(Error error, const Caller& caller) const {
   if (error.code == ESTALE) {  // also from a brick that has not heard of the snapshot yet
     const auto all = list_snapshots(topology_, rpc_, caller);
     return all && all->is_deleted(snapshot_.number) ? error : Error(EIO);
@@ -92,9 +92,9 @@ Result<wire::Reply> SnapshotReader::ask(SubvolumeId brick, wire::SnapshotReadBod
                                         std::span<std::byte> data_into) const {
   if (is_broken_) return fail(EIO);
   body.snapshot = snapshot_.number;
-  auto reply = rpc_.call(brick, wire::Request(wire::Op::kSnapshotRead, body, name, {}, data), snapshot_reading(caller),
-                         nullptr, data_into);
-  if (!reply) return fail(error_for(reply.error(), caller));
+  auto reply = rpc_.call(brick, wire::Request(wire::Op::kSnapshotRead, body, name, {}, data),
+                         with_outage_timeout(caller), nullptr, data_into);
+  if (!reply) return fail(translate_error(reply.error(), caller));
   return reply;
 }
 
@@ -102,10 +102,10 @@ std::vector<Answer> SnapshotReader::ask_each(const std::vector<SubvolumeId>& ord
                                              std::string_view name, const Caller& caller) const {
   body.snapshot = snapshot_.number;
   const auto make = [&](SubvolumeId) { return wire::Request(wire::Op::kSnapshotRead, body, name); };
-  std::vector<Answer> answers = rpc_.ask(ordinals, make, snapshot_reading(caller));
+  std::vector<Answer> answers = rpc_.ask(ordinals, make, with_outage_timeout(caller));
   for (Answer& answer : answers) {
     if (is_broken_) answer.status = fail(EIO);
-    else if (!answer.status) answer.status = fail(error_for(answer.status.error(), caller));
+    else if (!answer.status) answer.status = fail(translate_error(answer.status.error(), caller));
   }
   return answers;
 }
@@ -115,8 +115,8 @@ bool SnapshotReader::is_member(const wire::DirRecord& record, SubvolumeId brick)
   return brick <= snapshot_.last_ordinal && (record.epoch == 0 || brick == record.home || record.set.has(brick));
 }
 
-void SnapshotReader::add_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies,
-                                const Caller& caller) const {
+void SnapshotReader::fetch_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies,
+                                  const Caller& caller) const {
   std::erase_if(ordinals, [&](SubvolumeId ordinal) { return copies.contains(ordinal); });
   if (ordinals.empty()) return;
   for (const Answer& answer : ask_each(ordinals, {.query = wire::SnapshotQuery::kStat, .object = {id, {}}}, {}, caller))
@@ -124,16 +124,16 @@ void SnapshotReader::add_copies(const Id& id, std::vector<SubvolumeId> ordinals,
 }
 
 // `copies`: what bricks have said already. All are asked only if home is not among those.
-Result<SnapshotObject> SnapshotReader::directory_from(const Id& id, Copies copies, bool has_name,
-                                                      const Caller& caller) const {
-  if (home_among_copies(copies) == 0) add_copies(id, bricks(), copies, caller);
+Result<SnapshotObject> SnapshotReader::merge_directory(const Id& id, Copies copies, bool has_name,
+                                                       const Caller& caller) const {
+  if (home_among_copies(copies) == 0) fetch_copies(id, bricks(), copies, caller);
   SubvolumeId home = 0;
   std::vector<SubvolumeId> members;
   while (home != home_among_copies(copies)) {  // a member may turn out to be a later home
     home = home_among_copies(copies);
     members = bricks();
     std::erase_if(members, [&](SubvolumeId brick) { return brick == home || !copies.at(home)->dir.set.has(brick); });
-    add_copies(id, members, copies, caller);
+    fetch_copies(id, members, copies, caller);
   }
   if (home == 0) {
     // A copy may outlast its directory, and then the brick that was its home. That is a loss only if it has a name.
@@ -161,7 +161,7 @@ Result<SnapshotObject> SnapshotReader::directory_from(const Id& id, Copies copie
 }
 
 Result<SnapshotObject> SnapshotReader::directory(const Id& id, const Caller& caller) const {
-  return directory_from(id, {}, /*has_name=*/id == kRootId, caller);
+  return merge_directory(id, {}, /*has_name=*/id == kRootId, caller);
 }
 
 // Fills in those of the names that the brick had.
@@ -218,8 +218,8 @@ Result<SnapshotObject> SnapshotReader::follow(const SnapshotObject& dir, const S
   if (entry.type == wire::ObjectType::kDirectory) {
     Copies copies;
     if (!is_stub) copies.emplace(brick, entry);
-    else if (brick != 0) add_copies(entry.object.id, {brick}, copies, caller);
-    auto found = directory_from(entry.object.id, std::move(copies), /*has_name=*/true, caller);
+    else if (brick != 0) fetch_copies(entry.object.id, {brick}, copies, caller);
+    auto found = merge_directory(entry.object.id, std::move(copies), /*has_name=*/true, caller);
     if (found) found->dir = dir.id(), found->name = name.name;
     return found;
   }
@@ -255,7 +255,7 @@ Result<SnapshotCandidates> SnapshotReader::candidates(const SnapshotObject& dir,
   for (const Answer& answer :
        ask_each(authorities, {.query = wire::SnapshotQuery::kNames, .dir = dir.id()}, after, caller)) {
     if (!answer.status && answer.status.error().code == ENOENT && answer.ordinal != dir.brick) continue;
-    if (!answer.status) return fail(lost_if_absent(answer.status.error()));
+    if (!answer.status) return fail(eio_if_absent(answer.status.error()));
     const auto part = answer.reply.body<wire::SnapshotPage>();
     const std::vector<std::string_view> names = wire::split_texts(answer.reply.data);
     if (!part || (part->has_more && (names.empty() || names.back() <= after))) return fail(EPROTO);
@@ -280,7 +280,7 @@ Result<SnapshotXattrs> SnapshotReader::xattrs(const SnapshotObject& object, cons
   SnapshotXattrs all;
   if (object.attr.flags & wire::kAttrNoXattrs) return all;
   const auto reply = ask(object.brick, query_about(wire::SnapshotQuery::kStat, object), name_in_query(object), caller);
-  if (!reply) return fail(lost_if_absent(reply.error()));
+  if (!reply) return fail(eio_if_absent(reply.error()));
   const auto parsed = wire::parse_xattrs(reply->data);
   if (!parsed) return fail(parsed.error());
   for (const wire::XattrView& each : *parsed)
@@ -291,7 +291,7 @@ Result<SnapshotXattrs> SnapshotReader::xattrs(const SnapshotObject& object, cons
 Result<std::string> SnapshotReader::readlink(const SnapshotObject& link, const Caller& caller) const {
   if (link.type != wire::ObjectType::kSymlink) return fail(EINVAL);
   const auto reply = ask(link.brick, query_about(wire::SnapshotQuery::kStat, link), link.name, caller);
-  if (!reply) return fail(lost_if_absent(reply.error()));
+  if (!reply) return fail(eio_if_absent(reply.error()));
   return reply->name2;
 }
 
@@ -302,7 +302,7 @@ Result<size_t> SnapshotReader::read(const SnapshotObject& file, uint64_t offset,
     wire::SnapshotReadBody body = query_about(wire::SnapshotQuery::kRead, file, offset + done);
     body.size = static_cast<uint32_t>(std::min<size_t>(size - done, wire::kDataMax));
     const auto reply = ask(file.brick, body, file.name, caller, {}, into.subspan(done, body.size));
-    if (!reply) return fail(lost_if_absent(reply.error()));
+    if (!reply) return fail(eio_if_absent(reply.error()));
     if (reply->data.size() != body.size) return fail(EIO);
     done += body.size;
   }
@@ -312,7 +312,7 @@ Result<size_t> SnapshotReader::read(const SnapshotObject& file, uint64_t offset,
 Result<uint64_t> SnapshotReader::next_data(const SnapshotObject& file, uint64_t offset, const Caller& caller) const {
   if (offset >= file.attr.size) return file.attr.size;
   const auto reply = ask(file.brick, query_about(wire::SnapshotQuery::kNextData, file, offset), file.name, caller);
-  if (!reply) return fail(lost_if_absent(reply.error()));
+  if (!reply) return fail(eio_if_absent(reply.error()));
   const auto next = reply->body<wire::OffsetReply>();
   if (!next) return fail(next.error());
   return std::clamp(next->offset, offset, file.attr.size);

@@ -94,12 +94,12 @@ class SnapshotReader {
  private:
   using Copies = std::map<SubvolumeId, Result<wire::SnapshotEntry>>;  // of one directory
 
-  Error error_for(Error error, const Caller& caller) const;
+  Error translate_error(Error error, const Caller& caller) const;
   std::vector<Answer> ask_each(const std::vector<SubvolumeId>& ordinals, wire::SnapshotReadBody body,
                                std::string_view name, const Caller& caller) const;
   bool is_member(const wire::DirRecord& record, SubvolumeId brick) const;
-  void add_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies, const Caller& caller) const;
-  Result<SnapshotObject> directory_from(const Id& id, Copies copies, bool has_name, const Caller& caller) const;
+  void fetch_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies, const Caller& caller) const;
+  Result<SnapshotObject> merge_directory(const Id& id, Copies copies, bool has_name, const Caller& caller) const;
   Result<void> look_up_at(SubvolumeId brick, const Id& dir, std::span<SnapshotName* const> names,
                           const Caller& caller) const;
 

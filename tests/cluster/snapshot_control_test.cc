@@ -32,19 +32,21 @@ class SnapshotControl : public testing::Test {
     options.secret = servers_key();
     return dht::open_for_snapshots(cluster_.map(), options).value();
   }
-  std::unique_ptr<dht::SnapshotAgent> agent_of(uint16_t brick, int64_t abandoned_ms = 600'000,
-                                               int64_t spared_max_ms = 86'400'000) {
+  std::unique_ptr<dht::SnapshotAgent> agent_of(uint16_t brick, int64_t abandon_timeout_ms = 600'000,
+                                               int64_t deferral_max_ms = 86'400'000) {
     server::BrickServer& server = cluster_.brick(brick);
-    return std::make_unique<dht::SnapshotAgent>(
-        dht::SnapshotAgent::Brick{brick, [&] { return server.maps_taken(); }, [&] { return server.map(); },
-                                  servers_key},
-        dht::SnapshotAgentOptions{
-            .look_ms = 20, .spread_ms = 50, .abandoned_ms = abandoned_ms, .spared_max_ms = spared_max_ms});
+    return std::make_unique<dht::SnapshotAgent>(dht::SnapshotAgent::Brick{brick, [&] { return server.maps_taken(); },
+                                                                          [&] { return server.map(); }, servers_key},
+                                                dht::SnapshotAgentOptions{.poll_interval_ms = 20,
+                                                                          .sync_interval_ms = 50,
+                                                                          .abandon_timeout_ms = abandon_timeout_ms,
+                                                                          .deferral_max_ms = deferral_max_ms});
   }
 
   static std::string error_of(const auto& result) { return result ? "" : result.error(); }
-  std::string take(const std::string& name, int64_t patience_ms = 60'000) {
-    return error_of(dht::take_snapshot(*volume_, {.name = name, .has_timestamp = false, .patience_ms = patience_ms}));
+  std::string take(const std::string& name, int64_t retry_timeout_ms = 60'000) {
+    return error_of(
+        dht::take_snapshot(*volume_, {.name = name, .has_timestamp = false, .retry_timeout_ms = retry_timeout_ms}));
   }
   status::Snapshots report(uint16_t brick) {
     return *status::Brick::from_wire(cluster_.brick(brick).status()).snapshots;
@@ -159,7 +161,7 @@ TEST_F(SnapshotControl, BrickIsDown_OnlyTakingIsRefusedAndTheAgentTellsItLater) 
   const auto agent = agent_of(1);
   cluster_.stop(3);
   EXPECT_THAT(take("b"), testing::HasSubstr("needs every brick"));
-  EXPECT_THAT(dht::list_snapshots(*volume_).value().unanswered,
+  EXPECT_THAT(dht::list_snapshots(*volume_).value().brick_errors,
               testing::ElementsAre(testing::EndsWith(cluster_.map().brick(3)->path + " does not answer.")));
   EXPECT_EQ(error_of(dht::delete_snapshot(*volume_, "a")), "");
   cluster_.restart(3);
@@ -170,8 +172,8 @@ TEST_F(SnapshotControl, HomeIsDown_ListsButDoesNotDelete) {
   ASSERT_EQ(take("a"), "");
   cluster_.stop(1);
   EXPECT_THAT(error_of(dht::delete_snapshot(*volume_, "a")), testing::HasSubstr("does not answer"));
-  const dht::FoundSnapshots found = dht::list_snapshots(*connect()).value();
-  EXPECT_FALSE(found.is_current);
+  const dht::MergedSnapshotList found = dht::list_snapshots(*connect()).value();
+  EXPECT_FALSE(found.is_authoritative);
   EXPECT_NE(found.list.find("a"), nullptr);
 }
 

@@ -35,7 +35,7 @@ std::vector<Verb> own_snapshot_verbs() {
        .summary = "Show the space that snapshots use",
        .forms = {"[SNAPSHOT]", "volume VOLUME"},
        .example = "volume vol",
-       .run = show_snapshot_room,
+       .run = show_snapshot_status,
        .note = kNamingSnapshots},
       {.name = "delete",
        .summary = "Delete snapshots",

@@ -46,7 +46,7 @@ Explained<mgmt::VolumePtr> await_guarded(const Place& place, const std::string& 
 
 }  // namespace
 
-Explained<mgmt::VolumePtr> turn_snapshots_on(const Place& place, const std::string& name) {
+Explained<mgmt::VolumePtr> enable_snapshots(const Place& place, const std::string& name) {
   auto volume = read_volume_with_secrets(place, name);
   if (!volume || !(*volume)->servers_key.empty()) return volume;
   // Scripts that were written for GlusterFS expect no question.

@@ -17,7 +17,7 @@ Explained<VolumeSnapshots> ask_for_snapshots(const Reading& secrets, const std::
   const auto volume = volume_with_secrets(secrets, name);
   if (!volume) return explain(volume.error());
   if (!allows_snapshots(secrets.state.at("volumes").at(name).at("map")))
-    return VolumeSnapshots{*volume, {.is_current = true}};
+    return VolumeSnapshots{*volume, {.is_authoritative = true}};
   if (const auto started = check_started(**volume); !started) return explain(started.error());
   const auto found = open_as_server(**volume).and_then([](const auto& open) { return dht::list_snapshots(*open); });
   if (!found) return explain("The snapshots of volume " + name + " cannot be listed. " + found.error());
@@ -25,8 +25,9 @@ Explained<VolumeSnapshots> ask_for_snapshots(const Reading& secrets, const std::
 }
 
 void add_to_catalog(SnapshotCatalog& catalog, VolumeSnapshots each) {
-  if (!each.found.is_current)
-    catalog.gaps.push_back("The list of volume " + each.name() + " may be old. " + joined(each.found.unanswered, " "));
+  if (!each.found.is_authoritative)
+    catalog.gaps.push_back("The list of volume " + each.name() + " may be old. " +
+                           joined(each.found.brick_errors, " "));
   catalog.volumes.push_back(std::move(each));
 }
 
@@ -114,9 +115,10 @@ Explained<SnapshotCatalog> SnapshotCatalog::of_line(const Place& place, const Ve
 
 Explained<void> SnapshotCatalog::check_complete() const {
   if (gaps.empty()) return {};
-  const bool has_sound_volume = std::ranges::any_of(volumes, [](const auto& each) { return each.found.is_current; });
+  const bool has_complete_volume =
+      std::ranges::any_of(volumes, [](const auto& each) { return each.found.is_authoritative; });
   return explain("Nothing was changed. " + joined(gaps, " ") +
-                 (has_sound_volume ? " For a snapshot of another volume, write VOLUME@NAME." : ""));
+                 (has_complete_volume ? " For a snapshot of another volume, write VOLUME@NAME." : ""));
 }
 
 Report SnapshotCatalog::report() const {

@@ -14,7 +14,7 @@ namespace voldfs::ctl {
 
 struct VolumeSnapshots {
   mgmt::VolumePtr volume{};
-  dht::FoundSnapshots found{};
+  dht::MergedSnapshotList found{};
   std::vector<Snapshot> chosen{};
 
   const std::string& name() const { return volume->map.name; }

@@ -20,7 +20,7 @@ namespace {
 
 constexpr int64_t kFirstSnapshotWaitMs = 5'000;  // for an election, or for the news that a file is closed
 constexpr std::chrono::milliseconds kFirstSnapshotPoll{100};
-constexpr const char* kSnapshotsBegin =
+constexpr const char* kEnablingSnapshots =
     "This turns on the volume's snapshots, for good. It locks out older bricks and voldmgmt, and ends passthrough. "
     "Older mounts can no longer make files whose brick is full or leaving.";
 constexpr const char* kSnapshotCosts =
@@ -73,10 +73,10 @@ Explained<void> await_ready_for_snapshot(const Place& place, const std::string& 
 
 struct PreparedVolume {
   mgmt::VolumePtr volume{};
-  bool was_turned_on = false;
+  bool was_enabled = false;
 
   tl::unexpected<std::string> failure(const std::string& why) const {
-    return explain(why + (was_turned_on ? " Snapshots stay turned on for the volume." : ""));
+    return explain(why + (was_enabled ? " Snapshots stay turned on for the volume." : ""));
   }
 };
 
@@ -90,12 +90,12 @@ Explained<PreparedVolume> prepare_for_snapshots(const Place& place, const std::s
     return explain("Nothing was changed: a volume's first snapshot needs voldmgmt. " + daemon_advice(place));
   const auto ready = check_started(**volume).and_then([&] { return await_ready_for_snapshot(place, name); });
   if (!ready) return explain(ready.error());
-  if (!place.json) fmt::print(stderr, "voldctl: {}\n", kSnapshotsBegin);
-  return turn_snapshots_on(place, name).map([](const mgmt::VolumePtr& on) { return PreparedVolume{on, true}; });
+  if (!place.json) fmt::print(stderr, "voldctl: {}\n", kEnablingSnapshots);
+  return enable_snapshots(place, name).map([](const mgmt::VolumePtr& on) { return PreparedVolume{on, true}; });
 }
 
 void note_snapshot_costs(const Place& place, Report& report) {
-  if (place.json) add_note(report, kSnapshotsBegin);  // said beforehand, it would spoil gluster's XML
+  if (place.json) add_note(report, kEnablingSnapshots);  // said beforehand, it would spoil gluster's XML
   add_note(report, kSnapshotCosts);
 }
 
@@ -143,7 +143,7 @@ Explained<Report> create_snapshot(const Place& place, const VerbLine& line) {
   if (!taken) return prepared->failure(taken.error());
   Report report{"snapshot create: " + taken->name + ": success\n",
                 {{"snapshot", VolumeSnapshots{prepared->volume}.json_of(*taken)}}};
-  if (prepared->was_turned_on) note_snapshot_costs(place, report);
+  if (prepared->was_enabled) note_snapshot_costs(place, report);
   if (line.has("description")) add_note(report, "voldfs keeps no description of a snapshot.");
   return report;
 }
@@ -189,7 +189,7 @@ Explained<Report> configure_snapshots(const Place& place, const VerbLine& line) 
   if (!result) return prepared->failure(result.error());
   Report report{"snapshot config: " + name + ": " + success_text(*result) + "\n",
                 {{"volume", name}, {"keep", keep}, {"result", *result}}};
-  if (prepared->was_turned_on) note_snapshot_costs(place, report);
+  if (prepared->was_enabled) note_snapshot_costs(place, report);
   else if (schedule->is_off()) add_note(report, "Scheduled snapshots stay until you delete them.");
   else add_note(report, "Surplus scheduled snapshots are deleted after the next one, or a day after a restore.");
   return report;

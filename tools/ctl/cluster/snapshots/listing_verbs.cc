@@ -31,7 +31,7 @@ Report with_snapshot_text(Report report, std::string text) {
 }
 
 // Adds what one brick keeps to the report's JSON. A replica set counts once.
-void add_kept_room(Report& report, const std::string& volume, const Json& brick, const status::Brick& live) {
+void add_brick_usage(Report& report, const std::string& volume, const Json& brick, const status::Brick& live) {
   const std::string name = host_and_path(serving_instance(brick, live));
   const status::Snapshots& kept = *live.snapshots;
   report.json["bricks"].push_back({{"volume", volume},
@@ -97,7 +97,7 @@ Explained<Report> show_snapshot_info(const Place& place, const VerbLine& line) {
   return with_snapshot_text(std::move(report), std::move(text));
 }
 
-Explained<Report> show_snapshot_room(const Place& place, const VerbLine& line) {
+Explained<Report> show_snapshot_status(const Place& place, const VerbLine& line) {
   const auto catalog = SnapshotCatalog::of_line(place, line);
   if (!catalog) return explain(catalog.error());
   Report report = catalog->report();
@@ -110,7 +110,7 @@ Explained<Report> show_snapshot_room(const Place& place, const VerbLine& line) {
     const Json& map = volumes->at(each.name()).at("map");
     if (!allows_snapshots(map)) continue;
     for (const Json& brick : map.at("bricks")) {
-      if (!is_gone(brick)) add_kept_room(report, each.name(), brick, reading->live(brick));
+      if (!is_gone(brick)) add_brick_usage(report, each.name(), brick, reading->live(brick));
     }
   }
   Table table({"Snapshot", "Volume", "Kept", "Inodes", "State"});

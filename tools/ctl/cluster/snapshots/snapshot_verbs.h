@@ -7,9 +7,9 @@ namespace voldfs::ctl {
 
 using SnapshotVerb = Explained<Report>(const Place& place, const VerbLine& line);
 
-SnapshotVerb show_snapshot_list, show_snapshot_info, show_snapshot_room;  // listing_verbs.cc
-SnapshotVerb create_snapshot, delete_snapshots, configure_snapshots;      // keeping_verbs.cc
-SnapshotVerb show_snapshot_diff, restore_from_snapshot;                   // restore_verbs.cc
+SnapshotVerb show_snapshot_list, show_snapshot_info, show_snapshot_status;  // listing_verbs.cc
+SnapshotVerb create_snapshot, delete_snapshots, configure_snapshots;        // keeping_verbs.cc
+SnapshotVerb show_snapshot_diff, restore_from_snapshot;                     // restore_verbs.cc
 
 inline constexpr const char* kNoSnapshotsText = "No snapshots present\n";
 

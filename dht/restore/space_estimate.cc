@@ -1,4 +1,4 @@
-#include "dht/restore/room_estimate.h"
+#include "dht/restore/space_estimate.h"
 
 #include <sys/stat.h>
 
@@ -11,11 +11,11 @@ namespace {
 using Ranges = std::vector<wire::Range>;
 
 // A directory, or the record of an inode's state, which is too long to lie within a symbolic link's inode.
-constexpr DiskRoom kRoomWithBlock = {kRoomOfInode.bytes + kDiskBlockBytes, 1};
-constexpr DiskRoom kRoomOfEntry{128, 0};
+constexpr DiskSpace kInodeAndBlockSpace = {kInodeSpace.bytes + kDiskBlockBytes, 1};
+constexpr DiskSpace kEntrySpace{128, 0};
 constexpr SubvolumeId kUnknownBrick = 0;
 // After this many bytes in a row, a brick copies old data ahead of the writer, up to the end of the span.
-constexpr uint64_t kSequentialBytes = 8 * kComparedBytes, kCopiedAheadBytes = 64 * kComparedBytes;
+constexpr uint64_t kSequentialBytes = 8 * kSnapshotChunkBytes, kCopiedAheadBytes = 64 * kSnapshotChunkBytes;
 
 uint64_t rounded_up(uint64_t bytes, uint64_t unit) { return (bytes + unit - 1) / unit * unit; }
 
@@ -29,24 +29,25 @@ uint64_t bytes_outside(wire::Range range, const Ranges& others) {
   return bytes;
 }
 
-class NeedsEstimate {
+class SpaceEstimator {
  public:
-  NeedsEstimate(const RestoreJob& job, const SnapshotPair* recent) : job_(job), recent_(recent) {}
+  SpaceEstimator(const RestoreJob& job, const SnapshotPair* recent) : job_(job), recent_(recent) {}
 
-  Result<RestoreNeeds> run() && {
+  Result<SpaceEstimate> run() && {
     std::unordered_set<Id> removed;
-    for (const TreeName& name : match_.surplus)
+    for (const TreeName& name : match_.extra)
       if (auto added = add_removal(name, removed.insert(newer_.at(name).id()).second); !added)
         return fail(added.error());
-    for (const Id& id : match_.retimed) add_changed_directory(match_.twins.at(id));
+    for (const Id& id : match_.mtime_changed) add_changed_directory(match_.counterparts.at(id));
     for (const Id& id : match_.modified)
-      if (auto added = add_change(older_.at(id), newer_.at(match_.twins.at(id))); !added) return fail(added.error());
-    for (const Id& id : job_.files_without_twin())
+      if (auto added = add_change(older_.at(id), newer_.at(match_.counterparts.at(id))); !added)
+        return fail(added.error());
+    for (const Id& id : job_.files_without_counterpart())
       if (auto added = add_file(older_.at(id)); !added) return fail(added.error());
     std::unordered_map<Id, int64_t> entries;
     for (const TreeName& name : match_.missing) ++entries[name.dir];
     for (const TreeName& name : match_.missing) add_name(name, entries[older_.at(name).id()]);
-    share_out();
+    distribute_by_weight();
     return std::move(needs_);
   }
 
@@ -55,19 +56,20 @@ class NeedsEstimate {
   bool is_recorded(const Id& id) const { return recent_ != nullptr && recent_->changed.contains(id); }
 
   void add_bucket(SubvolumeId brick, const Id& id) {
-    if (!is_recorded(id) && buckets_.emplace(brick, id.bytes[0]).second) needs_.bricks[brick].room += kRoomWithBlock;
+    if (!is_recorded(id) && buckets_.emplace(brick, id.bytes[0]).second)
+      needs_.bricks[brick].space += kInodeAndBlockSpace;
   }
 
   // The first change of a file records its state.
   void add_state(const SnapshotObject& file) {
     if (is_recorded(file.id()) || !states_.insert(file.id()).second) return;
     add_bucket(file.brick, file.id());
-    needs_.bricks[file.brick].room += kRoomWithBlock;
+    needs_.bricks[file.brick].space += kInodeAndBlockSpace;
   }
 
   // Inodes of ext4's default size have too little space for the attributes of a directory or a stub, which then take a
   // block. The directories of the snapshot show whether that is so.
-  DiskRoom room_of_attributes() const {
+  DiskSpace attribute_space() const {
     bool has_directory = false;
     for (const TreeName& name : older_.top_down()) {
       const SnapshotObject& object = older_.at(name);
@@ -79,13 +81,13 @@ class NeedsEstimate {
 
   // Each copy of it records its state, and gets a folder for the records of names.
   void add_changed_directory(const Id& id) {
-    const Id& live = id.is_none() ? job_.trees.above : id;
+    const Id& live = id.is_none() ? job_.trees.parent_dir : id;
     if (!directories_.insert(live).second || is_recorded(live)) return;
     const SnapshotObject* dir = newer_.find(live);
     for (const SubvolumeId brick : bricks_) {
       if (dir != nullptr && brick != dir->brick && brick != dir->record.backup && !dir->record.set.has(brick)) continue;
       add_bucket(brick, live);
-      needs_.bricks[brick].room += kRoomWithBlock * 2;
+      needs_.bricks[brick].space += kInodeAndBlockSpace * 2;
     }
   }
 
@@ -98,68 +100,68 @@ class NeedsEstimate {
 
   Result<void> add_removal(const TreeName& name, bool is_first_name) {
     const SnapshotObject& object = newer_.at(name);
-    BrickNeeds& needs = needs_.bricks[object.brick];
-    const bool lives_on = match_.taken.contains(object.id()) || newer_.has_other_names(object.id());
+    BrickSpaceEstimate& needs = needs_.bricks[object.brick];
+    const bool survives = match_.matched.contains(object.id()) || newer_.has_other_names(object.id());
     add_changed_directory(name.dir);
-    if (!lives_on && is_recorded(object.id())) {
-      const auto then = stat_by_id(recent_->older, object.id(), {object.brick});
-      if (!then) return fail(then.error());
-      if (!*then) {  // no snapshot has it, so it is freed
-        if (is_first_name) needs.room += {-static_cast<int64_t>(object.attr.blocks * S_BLKSIZE), -1};
+    if (!survives && is_recorded(object.id())) {
+      const auto earlier = stat_by_id(recent_->older, object.id(), {object.brick});
+      if (!earlier) return fail(earlier.error());
+      if (!*earlier) {  // no snapshot has it, so it is freed
+        if (is_first_name) needs.space += {-static_cast<int64_t>(object.attr.blocks * S_BLKSIZE), -1};
         return {};
       }
     }
     add_bucket(object.brick, object.id());
-    needs.room += kRoomOfInode;
+    needs.space += kInodeSpace;
     if (const auto authority = authority_of(name); authority && *authority != object.brick && !object.is_directory()) {
       add_bucket(*authority, object.id());
-      needs_.bricks[*authority].room += kRoomOfInode;  // the record of its stub
+      needs_.bricks[*authority].space += kInodeSpace;  // the record of its stub
     }
     if (object.is_directory()) {
       add_changed_directory(object.id());
-    } else if (is_first_name && (lives_on || object.attr.nlink > 1)) {
-      needs.room += kRoomWithBlock + kRoomOfInode;
+    } else if (is_first_name && (survives || object.attr.nlink > 1)) {
+      needs.space += kInodeAndBlockSpace + kInodeSpace;
       states_.insert(object.id());
     }
     return job_.steps.advance(0);
   }
 
-  Result<void> add_change(const SnapshotObject& object, const SnapshotObject& twin) {
-    if (twin.is_directory()) {
-      add_changed_directory(twin.id());
+  Result<void> add_change(const SnapshotObject& object, const SnapshotObject& counterpart) {
+    if (counterpart.is_directory()) {
+      add_changed_directory(counterpart.id());
       return {};
     }
-    BrickNeeds& needs = needs_.bricks[twin.brick];
-    add_state(twin);
-    if (twin.type != wire::ObjectType::kFile) return {};
+    BrickSpaceEstimate& needs = needs_.bricks[counterpart.brick];
+    add_state(counterpart);
+    if (counterpart.type != wire::ObjectType::kFile) return {};
     const auto rewritten = job_.files.rewritten.find(object.id());
-    if (rewritten == job_.files.rewritten.end()) return add_data(object, twin, 0);
-    needs.room += kRoomOfInode;  // its handle, since it leaves its names for a while
-    for (const TreeName& name : newer_.names_of(twin.id())) {
+    if (rewritten == job_.files.rewritten.end()) return add_data(object, counterpart, 0);
+    needs.space += kInodeSpace;  // its handle, since it leaves its names for a while
+    for (const TreeName& name : newer_.names_of(counterpart.id())) {
       add_changed_directory(name.dir);
-      needs.room += kRoomOfInode;
+      needs.space += kInodeSpace;
     }
-    return add_data(object, twin, rewritten->second);
+    return add_data(object, counterpart, rewritten->second);
   }
 
   Result<void> add_file(const SnapshotObject& file) {
-    const auto revivable = job_.files.revivable.find(file.id());
-    if (revivable == job_.files.revivable.end()) {
+    const auto retained = job_.files.retained.find(file.id());
+    if (retained == job_.files.retained.end()) {
       needs_.copies.push_back(static_cast<int64_t>(std::min(file.attr.blocks * S_BLKSIZE, file.attr.size)));
       add_new_inode();
       return {};
     }
-    const auto& [brick, inode, differing] = revivable->second;
-    BrickNeeds& needs = needs_.bricks[brick];
+    const auto& [brick, inode, differing] = retained->second;
+    BrickSpaceEstimate& needs = needs_.bricks[brick];
     const bool is_in_newest_layer = recent_ != nullptr && inode.layer >= recent_->older.snapshot().number;
-    DiskRoom of_link;  // the state and the handle, in the newest layer
-    if (!is_in_newest_layer || inode.has_state == 0) of_link += kRoomWithBlock;
-    if (!is_in_newest_layer) of_link += kRoomOfInode;
+    DiskSpace of_link;  // the state and the handle, in the newest layer
+    if (!is_in_newest_layer || inode.has_state == 0) of_link += kInodeAndBlockSpace;
+    if (!is_in_newest_layer) of_link += kInodeSpace;
     add_bucket(brick, file.id());
-    needs.room += of_link + (inode.has_handle != 0 ? DiskRoom() : kRoomOfInode);
+    needs.space += of_link + (inode.has_handle != 0 ? DiskSpace() : kInodeSpace);
     if (inode.layer != 0 && inode.layer != UINT32_MAX && file.attr.nlink == 1) {
       needs.trimmable.push_back(file.id());
-      needs.trimmed += inode.is_changed == 0 ? of_link : is_in_newest_layer ? DiskRoom() : kRoomOfInode;
+      needs.trimmed += inode.is_changed == 0 ? of_link : is_in_newest_layer ? DiskSpace() : kInodeSpace;
       if (inode.is_renamed == 0) needs.movable.push_back(file.id());
     }
     if (inode.is_changed == 0 && brick == file.brick) return {};
@@ -171,44 +173,44 @@ class NeedsEstimate {
   // For giving the data of `file` to `live`. At most `differing` bytes are overwritten.
   Result<void> add_data(const SnapshotObject& file, const SnapshotObject& live, uint64_t differing) {
     const uint64_t common = std::min(file.attr.size, live.attr.size), allocated = live.attr.blocks * S_BLKSIZE;
-    const auto changed_since = [&](const SnapshotPair& pair, const SnapshotObject& then, uint64_t size) {
-      return pair.changed_ranges(then, live.id(), live.brick, size, /*is_live=*/true);
+    const auto changed_since = [&](const SnapshotPair& pair, const SnapshotObject& earlier, uint64_t size) {
+      return pair.changed_ranges(earlier, live.id(), live.brick, size, /*is_live=*/true);
     };
     // What has changed since the newest snapshot is not kept a second time.
-    const auto kept = is_recorded(live.id()) ? changed_since(*recent_, live, live.attr.size) : Ranges();
-    const auto written = kept && differing != 0 ? changed_since(job_.pair, file, common) : Ranges();
-    if (!kept || !written) return fail(kept ? written.error() : kept.error());
+    const auto saved = is_recorded(live.id()) ? changed_since(*recent_, live, live.attr.size) : Ranges();
+    const auto written = saved && differing != 0 ? changed_since(job_.pair, file, common) : Ranges();
+    if (!saved || !written) return fail(saved ? written.error() : saved.error());
     uint64_t overwritten = 0, ahead = 0;
     for (const wire::Range& range : *written) {
       if (range.offset >= common) break;
       const uint64_t end = std::min(range.offset + range.size, common);
-      const uint64_t unkept = bytes_outside({range.offset, end - range.offset}, *kept);
-      overwritten += unkept;
-      if (unkept > kSequentialBytes)
-        ahead += bytes_outside({end, std::min(rounded_up(end, kCopiedAheadBytes), common) - end}, *kept);
+      const uint64_t unsaved = bytes_outside({range.offset, end - range.offset}, *saved);
+      overwritten += unsaved;
+      if (unsaved > kSequentialBytes)
+        ahead += bytes_outside({end, std::min(rounded_up(end, kCopiedAheadBytes), common) - end}, *saved);
     }
     overwritten = std::min({overwritten, differing, allocated});
-    const uint64_t cut_from = live.attr.size > common ? common - common % kComparedBytes : common;
-    const uint64_t cut = std::min(bytes_outside({cut_from, live.attr.size - cut_from}, *kept), allocated);
+    const uint64_t cut_from = live.attr.size > common ? common - common % kSnapshotChunkBytes : common;
+    const uint64_t cut = std::min(bytes_outside({cut_from, live.attr.size - cut_from}, *saved), allocated);
     const auto copied = static_cast<int64_t>(rounded_up(overwritten + ahead + cut, kDiskBlockBytes));
     const auto growth = static_cast<int64_t>(file.attr.blocks * S_BLKSIZE) - static_cast<int64_t>(allocated);
 
-    BrickNeeds& needs = needs_.bricks[live.brick];
-    needs.room += {copied + growth, 0};
+    BrickSpaceEstimate& needs = needs_.bricks[live.brick];
+    needs.space += {copied + growth, 0};
     needs.has_data = needs.has_data || copied > 0 || growth > 0;
     needs.transient_bytes = std::max(needs.transient_bytes, std::min(static_cast<int64_t>(cut), -growth));
     if (copied == 0) return job_.steps.advance(0);
     // Pieces in a row share an inode, and those after the first have two folders.
-    const uint64_t files =
-        rounded_up(std::min(overwritten, kSequentialBytes * written->size()), kComparedBytes) / kComparedBytes +
-        rounded_up(copied, kCopiedAheadBytes) / kCopiedAheadBytes;
-    needs.room += kRoomOfInode * static_cast<int64_t>(files);
-    if (live.attr.size > kComparedBytes) needs.room += kRoomWithBlock * 2;
+    const uint64_t files = rounded_up(std::min(overwritten, kSequentialBytes * written->size()), kSnapshotChunkBytes) /
+                               kSnapshotChunkBytes +
+                           rounded_up(copied, kCopiedAheadBytes) / kCopiedAheadBytes;
+    needs.space += kInodeSpace * static_cast<int64_t>(files);
+    if (live.attr.size > kSnapshotChunkBytes) needs.space += kInodeAndBlockSpace * 2;
     return job_.steps.advance(0);
   }
 
   void add_new_inode() {
-    shared_ += kRoomOfInode;
+    shared_ += kInodeSpace;
     makes_files_ = true;
   }
 
@@ -217,21 +219,21 @@ class NeedsEstimate {
     const SnapshotObject& object = older_.at(name);
     const std::optional<TreeName> place = match_.in_newer(name);
     if (place) add_changed_directory(place->dir);
-    shared_ += kRoomOfEntry;
+    shared_ += kEntrySpace;
     const auto targets = static_cast<int64_t>(bricks_.size());
-    const auto revivable = job_.files.revivable.find(object.id());
-    SubvolumeId holder = revivable != job_.files.revivable.end() ? revivable->second.brick : kUnknownBrick;
-    if (const auto twin = match_.twins.find(object.id()); twin != match_.twins.end()) {
+    const auto retained = job_.files.retained.find(object.id());
+    SubvolumeId holder = retained != job_.files.retained.end() ? retained->second.brick : kUnknownBrick;
+    if (const auto counterpart = match_.counterparts.find(object.id()); counterpart != match_.counterparts.end()) {
       if (!object.is_directory()) {
-        const SnapshotObject& live =
-            newer_.find(twin->second) ? newer_.at(twin->second) : job_.trees.outside.at(twin->second);
-        shared_ += kRoomOfInode;  // the record of a link or of a rename
+        const SnapshotObject& live = newer_.find(counterpart->second) ? newer_.at(counterpart->second)
+                                                                      : job_.trees.outside.at(counterpart->second);
+        shared_ += kInodeSpace;  // the record of a link or of a rename
         add_state(live);
         holder = live.brick;
       }
     } else if (object.is_directory()) {
       // Its home and its backup have a copy, and so has each brick with a name below it. The index has an entry.
-      shared_ += (kRoomWithBlock + attributes_ + kRoomOfInode) * std::min(targets, 2 + entries);
+      shared_ += (kInodeAndBlockSpace + attributes_ + kInodeSpace) * std::min(targets, 2 + entries);
       makes_directories_ = true;
       return;
     } else if (object.type != wire::ObjectType::kFile) {
@@ -241,14 +243,14 @@ class NeedsEstimate {
     }
     // A file stays on its brick. Unless its name hashes to that one, the name needs a stub.
     const auto authority = place ? authority_of(*place) : std::nullopt;
-    if (!authority || holder == kUnknownBrick) ++names_by_chance_[holder];
-    else if (*authority != holder) needs_.bricks[*authority].room += kRoomOfInode + attributes_;
+    if (!authority || holder == kUnknownBrick) ++unplaced_names_[holder];
+    else if (*authority != holder) needs_.bricks[*authority].space += kInodeSpace + attributes_;
   }
 
   // How many of the names that chance places would need a stub on this brick, which gets `part` of all new files.
   int64_t names_of_files_elsewhere(SubvolumeId brick, double part) const {
     int64_t names = 0;
-    for (const auto& [holder, count] : names_by_chance_) {
+    for (const auto& [holder, count] : unplaced_names_) {
       if (holder == kUnknownBrick) names += static_cast<int64_t>(static_cast<double>(count) * (1 - part));
       else if (holder != brick) names += count;
     }
@@ -256,7 +258,7 @@ class NeedsEstimate {
   }
 
   // Hashing spreads the new names by the bricks' weights, though not quite evenly.
-  void share_out() {
+  void distribute_by_weight() {
     constexpr double kImbalance = 1.1;
     const std::vector<Target>& targets = map_->newest_layout().targets();
     double weights = 0;
@@ -265,12 +267,12 @@ class NeedsEstimate {
       if (target.weight == 0 || match_.missing.empty()) continue;
       const double part = target.weight / weights, share = std::min(1.0, part * kImbalance);
       const int64_t stubs = names_of_files_elsewhere(target.ordinal, part);
-      const DiskRoom all = shared_ + (kRoomOfInode + attributes_) * stubs;
+      const DiskSpace all = shared_ + (kInodeSpace + attributes_) * stubs;
       const auto share_of = [&](int64_t amount) { return static_cast<int64_t>(static_cast<double>(amount) * share); };
-      BrickNeeds& needs = needs_.bricks[target.ordinal];
-      needs.room += {share_of(all.bytes), share_of(all.inodes)};
+      BrickSpaceEstimate& needs = needs_.bricks[target.ordinal];
+      needs.space += {share_of(all.bytes), share_of(all.inodes)};
       // New ids need a bucket in the layer, and those of directories one in the index.
-      needs.room += kRoomWithBlock * ((makes_directories_ ? 2 : 0) + (makes_files_ ? 1 : 0));
+      needs.space += kInodeAndBlockSpace * ((makes_directories_ ? 2 : 0) + (makes_files_ ? 1 : 0));
       needs.has_data = needs.has_data || makes_files_;
       needs.makes_files = makes_files_;
     }
@@ -282,11 +284,11 @@ class NeedsEstimate {
   const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
   const std::shared_ptr<const VolumeMap> map_ = job_.volume.map();
   const std::vector<SubvolumeId> bricks_ = job_.pair.newer.bricks();
-  const DiskRoom attributes_ = room_of_attributes();
+  const DiskSpace attributes_ = attribute_space();
 
-  RestoreNeeds needs_;
-  DiskRoom shared_;                                 // on bricks that are not known yet
-  std::map<SubvolumeId, int64_t> names_by_chance_;  // that may need a stub, by the brick that holds their file
+  SpaceEstimate needs_;
+  DiskSpace shared_;                               // on bricks that are not known yet
+  std::map<SubvolumeId, int64_t> unplaced_names_;  // that may need a stub, by the brick that holds their file
   bool makes_files_ = false, makes_directories_ = false;
   std::unordered_set<Id> directories_, states_;
   std::set<std::pair<SubvolumeId, uint8_t>> buckets_;
@@ -294,8 +296,8 @@ class NeedsEstimate {
 
 }  // namespace
 
-Result<RestoreNeeds> estimate_needs(const RestoreJob& job, const SnapshotPair* recent) {
-  return NeedsEstimate(job, recent).run();
+Result<SpaceEstimate> estimate_space(const RestoreJob& job, const SnapshotPair* recent) {
+  return SpaceEstimator(job, recent).run();
 }
 
 }  // namespace voldfs::dht

@@ -13,7 +13,7 @@ namespace voldfs::dht {
 namespace {
 
 // Mounts tell a brick of a close a little late.
-constexpr int kWriterLooksMax = 10;
+constexpr int kWriterChecksMax = 10;
 constexpr std::chrono::milliseconds kWriterPause{100};
 
 constexpr uint32_t kProtectingFlags = FS_IMMUTABLE_FL | FS_APPEND_FL;
@@ -21,9 +21,9 @@ constexpr uint32_t kProtectingFlags = FS_IMMUTABLE_FL | FS_APPEND_FL;
 Explained<std::unordered_set<Id>> open_for_writing(const RestoreJob& job, const std::unordered_set<Id>& among) {
   std::unordered_set<Id> open;
   for (const SubvolumeId brick : job.pair.newer.bricks()) {
-    const auto reply = job.take_step(brick, {.step = wire::SnapshotStep::kWriters});
+    const auto reply = job.send_step(brick, {.step = wire::SnapshotStep::kWriters});
     const auto ids = reply ? wire::parse_array<Id>(reply->data) : fail(reply.error());
-    if (!ids) return job.no_answer_from(brick, ids.error());
+    if (!ids) return job.brick_error(brick, ids.error());
     std::ranges::copy_if(*ids, std::inserter(open, open.end()), [&](const Id& id) { return among.contains(id); });
   }
   return open;
@@ -33,15 +33,16 @@ Explained<std::unordered_set<Id>> open_for_writing(const RestoreJob& job, const 
 std::unordered_set<Id> objects_to_change(const RestoreJob& job) {
   const TreeMatch& match = job.match;
   std::unordered_set<Id> ids;
-  for (const auto* list : {&match.modified, &match.retimed})
-    for (const Id& id : *list) ids.insert(match.twins.at(id));
+  for (const auto* list : {&match.modified, &match.mtime_changed})
+    for (const Id& id : *list) ids.insert(match.counterparts.at(id));
   for (const auto& [id, bytes] : job.files.rewritten)
-    for (const TreeName& name : job.trees.newer.names_of(match.twins.at(id))) ids.insert(name.dir);
-  for (const TreeName& name : match.surplus) ids.insert({name.dir, job.trees.newer.at(name).id()});
+    for (const TreeName& name : job.trees.newer.names_of(match.counterparts.at(id))) ids.insert(name.dir);
+  for (const TreeName& name : match.extra) ids.insert({name.dir, job.trees.newer.at(name).id()});
   for (const TreeName& name : match.missing) {
     if (const auto place = match.in_newer(name)) ids.insert(place->dir);
-    if (const auto twin = match.twins.find(job.trees.older.at(name).id()); twin != match.twins.end())
-      ids.insert(twin->second);
+    if (const auto counterpart = match.counterparts.find(job.trees.older.at(name).id());
+        counterpart != match.counterparts.end())
+      ids.insert(counterpart->second);
   }
   return ids;
 }
@@ -68,7 +69,7 @@ class ProtectionProbe {
   }
 
  private:
-  bool loses_top_name() const { return job_.match.missing.empty() || !job_.match.surplus.empty(); }
+  bool loses_top_name() const { return job_.match.missing.empty() || !job_.match.extra.empty(); }
 
   Result<bool> has_flags(const Id& dir, uint32_t wanted) {
     const auto flags =
@@ -92,11 +93,11 @@ std::string is_or_are(size_t count) { return count == 1 ? "is" : fmt::format("an
 
 Explained<void> check_no_writers(const RestoreJob& job) {
   std::unordered_set<Id> to_change;
-  for (const auto& [id, kept] : job.files.revivable) to_change.insert(id);  // a removed file may still be open
-  for (const Id& id : job.match.modified) to_change.insert(job.match.twins.at(id));
-  for (const TreeName& name : job.match.surplus) to_change.insert(job.trees.newer.at(name).id());
+  for (const auto& [id, kept] : job.files.retained) to_change.insert(id);  // a removed file may still be open
+  for (const Id& id : job.match.modified) to_change.insert(job.match.counterparts.at(id));
+  for (const TreeName& name : job.match.extra) to_change.insert(job.trees.newer.at(name).id());
   auto open = open_for_writing(job, to_change);
-  for (int looks = 1; looks < kWriterLooksMax && open && !open->empty(); ++looks) {
+  for (int checks = 1; checks < kWriterChecksMax && open && !open->empty(); ++checks) {
     std::this_thread::sleep_for(kWriterPause);
     open = open_for_writing(job, to_change);
   }
@@ -120,10 +121,10 @@ Explained<void> check_not_protected(const RestoreJob& job) {
       const int code = is_protected.error().code;
       return explain(fmt::format(
           "{} cannot be examined: {}.", probe.path_of(id),
-          code == ENOENT || code == ESTALE ? "it has changed meanwhile" : cause_in_words(is_protected.error())));
+          code == ENOENT || code == ESTALE ? "it has changed meanwhile" : errno_message(is_protected.error())));
     }
     if (*is_protected) paths.push_back(probe.path_of(id));
-    if (auto going = job.steps.advance(0); !going) return explain(job.pair.describe(going.error()));
+    if (auto advanced = job.steps.advance(0); !advanced) return explain(job.pair.describe(advanced.error()));
   }
   if (paths.empty()) return {};
   return explain(fmt::format("{} {} immutable or append-only. Clear that with chattr -ia, or restore another path.",

@@ -6,7 +6,7 @@
 #include <cmath>
 #include <functional>
 
-#include "dht/restore/room_estimate.h"
+#include "dht/restore/space_estimate.h"
 
 namespace voldfs::dht {
 namespace {
@@ -15,20 +15,20 @@ using TrimRequests = std::unordered_map<Id, wire::TrimRequest>;
 
 constexpr int64_t kMibBytes = int64_t{1} << 20;
 // A brick refuses a user's change that needs a record with less than this (brick/server/ops/keeping_rules.cc).
-constexpr DiskRoom kRecordFloor{kMibBytes, 64};
-constexpr DiskRoom kRoomOfOneStep{4 * kDiskBlockBytes, 4};  // that is freed again
+constexpr DiskSpace kRecordFloor{kMibBytes, 64};
+constexpr DiskSpace kOneStepSpace{4 * kDiskBlockBytes, 4};  // that is freed again
 constexpr int64_t kFirstFolders = 16;
 
 // A file system, which bricks may share.
 struct RestoreDisk {
   SubvolumeId brick = 0;
-  wire::StatfsReply space{};
+  wire::StatfsReply stats{};
   bool takes_files = false;
   bool is_one_of_several = false;
-  BrickNeeds needs{};
+  BrickSpaceEstimate needs{};
 
-  void add(const BrickNeeds& more) {
-    needs.room += more.room, needs.trimmed += more.trimmed;
+  void add(const BrickSpaceEstimate& more) {
+    needs.space += more.space, needs.trimmed += more.trimmed;
     needs.transient_bytes = std::max(needs.transient_bytes, more.transient_bytes);
     needs.has_data = needs.has_data || more.has_data;
     needs.makes_files = needs.makes_files || more.makes_files;
@@ -37,38 +37,38 @@ struct RestoreDisk {
   }
 
   // Data stops at brick.min-free, and records at half of it. The result is negative if the disk is below that floor.
-  DiskRoom above_floor(bool for_data) const {
-    const uint64_t percent = space.reserve_blocks / std::max<uint64_t>(space.blocks / 100, 1);
-    const auto reserved_bytes = static_cast<int64_t>(space.reserve_blocks * space.block_size);
-    const auto reserved_inodes = static_cast<int64_t>(space.files / 100 * percent);
-    const DiskRoom floor{
+  DiskSpace above_floor(bool for_data) const {
+    const uint64_t percent = stats.reserve_blocks / std::max<uint64_t>(stats.blocks / 100, 1);
+    const auto reserved_bytes = static_cast<int64_t>(stats.reserve_blocks * stats.block_size);
+    const auto reserved_inodes = static_cast<int64_t>(stats.files / 100 * percent);
+    const DiskSpace floor{
         for_data ? reserved_bytes + kRecordFloor.bytes : std::max(reserved_bytes / 2, kRecordFloor.bytes),
         std::max(for_data ? reserved_inodes : reserved_inodes / 2, kRecordFloor.inodes)};
     // btrfs has no fixed number of inodes.
-    const uint64_t inodes = space.files == 0 ? INT32_MAX : std::min<uint64_t>(space.files_free, INT32_MAX);
-    const auto bytes = static_cast<int64_t>(space.blocks_available * space.block_size);
-    return DiskRoom{bytes, static_cast<int64_t>(inodes)} - floor;
+    const uint64_t inodes = stats.files == 0 ? INT32_MAX : std::min<uint64_t>(stats.files_free, INT32_MAX);
+    const auto bytes = static_cast<int64_t>(stats.blocks_available * stats.block_size);
+    return DiskSpace{bytes, static_cast<int64_t>(inodes)} - floor;
   }
-  DiskRoom available() const {
-    const DiskRoom above = above_floor(needs.has_data);
+  DiskSpace available() const {
+    const DiskSpace above = above_floor(needs.has_data);
     return {std::max<int64_t>(above.bytes, 0), std::max<int64_t>(above.inodes, 0)};
   }
   // Hashing decides which of several bricks gets a name, a stub or a directory's copy, and the estimate has only the
   // mean of that. This adds about three standard deviations, and the folders that a brick may get for the first time.
-  DiskRoom margin() const {
-    if (!is_one_of_several || needs.room.inodes <= 0) return {};
-    return kRoomOfInode * (kFirstFolders + 3 * std::lround(std::sqrt(needs.room.inodes)));
+  DiskSpace margin() const {
+    if (!is_one_of_several || needs.space.inodes <= 0) return {};
+    return kInodeSpace * (kFirstFolders + 3 * std::lround(std::sqrt(needs.space.inodes)));
   }
-  DiskRoom needed() const { return needs.room + margin() + kRoomOfOneStep + DiskRoom{needs.transient_bytes, 0}; }
+  DiskSpace needed() const { return needs.space + margin() + kOneStepSpace + DiskSpace{needs.transient_bytes, 0}; }
   int64_t bytes_for_copies() const { return takes_files ? above_floor(/*for_data=*/true).bytes - needed().bytes : 0; }
 };
 
-Explained<std::map<Id, RestoreDisk>> disks_with(const RestoreJob& job, RestoreNeeds& needs) {
+Explained<std::map<Id, RestoreDisk>> group_by_disk(const RestoreJob& job, SpaceEstimate& needs) {
   std::map<Id, RestoreDisk> disks;
   for (const SubvolumeId brick : job.pair.newer.bricks()) {
-    const auto space = job.space_of(brick);
-    if (!space) return job.no_answer_from(brick, space.error());
-    RestoreDisk& disk = disks.try_emplace(space->file_system, RestoreDisk{brick, *space}).first->second;
+    const auto stats = job.statfs_of(brick);
+    if (!stats) return job.brick_error(brick, stats.error());
+    RestoreDisk& disk = disks.try_emplace(stats->file_system, RestoreDisk{brick, *stats}).first->second;
     disk.takes_files = disk.takes_files || !job.is_leaving(brick);
     disk.is_one_of_several = job.pair.newer.bricks().size() > 1;
     disk.add(needs.bricks[brick]);
@@ -78,19 +78,19 @@ Explained<std::map<Id, RestoreDisk>> disks_with(const RestoreJob& job, RestoreNe
 
 // Trims if the restore would otherwise take more than half of what is left.
 void trim_if_short(const RestoreJob& job, RestoreDisk& disk, int64_t copied_bytes, TrimRequests& requests) {
-  const DiskRoom available = disk.available();
+  const DiskSpace available = disk.available();
   if (disk.needed().bytes + copied_bytes <= available.bytes / 2 && disk.needed().inodes <= available.inodes / 2) return;
-  for (const Id& id : disk.needs.trimmable) requests[id].layer = job.files.revivable.at(id).inode.layer;
-  disk.needs.room = disk.needs.room - disk.needs.trimmed;
+  for (const Id& id : disk.needs.trimmable) requests[id].layer = job.files.retained.at(id).inode.layer;
+  disk.needs.space = disk.needs.space - disk.needs.trimmed;
 
   // A handle that moves trades an inode for a block.
-  const DiskRoom needed = disk.needed();
+  const DiskSpace needed = disk.needed();
   const int64_t affordable = (available.bytes - needed.bytes - copied_bytes) / 2 / kDiskBlockBytes;
   const int64_t wanted =
       std::max(needed.inodes - available.inodes, std::min(needed.inodes - available.inodes / 2, affordable));
   const int64_t moved = std::clamp<int64_t>(wanted, 0, std::ssize(disk.needs.movable));
   for (const Id& id : std::span(disk.needs.movable).first(moved)) requests[id].dir = job.trees.older.at(id).dir;
-  disk.needs.room += DiskRoom{kDiskBlockBytes - kRoomOfInode.bytes, -1} * moved;
+  disk.needs.space += DiskSpace{kDiskBlockBytes - kInodeSpace.bytes, -1} * moved;
 }
 
 tl::unexpected<std::string> too_few_bytes(const std::string& where, int64_t needed, int64_t available) {
@@ -100,14 +100,14 @@ tl::unexpected<std::string> too_few_bytes(const std::string& where, int64_t need
 
 // A disk below its floor has to get above it before anything is written, even if the restore frees more than it takes.
 Explained<void> check_disk(const RestoreJob& job, const RestoreDisk& disk) {
-  const BrickNeeds& needs = disk.needs;
-  const DiskRoom available = disk.available();
-  const DiskRoom needed = disk.needed() + (available - disk.above_floor(needs.has_data));
-  if (needed.bytes > available.bytes && (needs.has_data || needs.room.bytes + needs.transient_bytes > 0))
-    return too_few_bytes(job.brick_in_words(disk.brick), needed.bytes, available.bytes);
-  if (needed.inodes > available.inodes && (needs.makes_files || needs.room.inodes > 0))
+  const BrickSpaceEstimate& needs = disk.needs;
+  const DiskSpace available = disk.available();
+  const DiskSpace needed = disk.needed() + (available - disk.above_floor(needs.has_data));
+  if (needed.bytes > available.bytes && (needs.has_data || needs.space.bytes + needs.transient_bytes > 0))
+    return too_few_bytes(job.describe_brick(disk.brick), needed.bytes, available.bytes);
+  if (needed.inodes > available.inodes && (needs.makes_files || needs.space.inodes > 0))
     return explain(fmt::format("The restore needs {} inodes on {}, which has {} free.", needed.inodes,
-                               job.brick_in_words(disk.brick), available.inodes));
+                               job.describe_brick(disk.brick), available.inodes));
   return {};
 }
 
@@ -129,20 +129,20 @@ Explained<void> check_copies(const std::map<Id, RestoreDisk>& disks, std::vector
 
 }  // namespace
 
-Explained<RestoreRoom> check_restore_room(const RestoreJob& job, const SnapshotPair* recent) {
-  auto needs = estimate_needs(job, recent);
+Explained<SpaceCheckResult> check_restore_space(const RestoreJob& job, const SnapshotPair* recent) {
+  auto needs = estimate_space(job, recent);
   if (!needs) return explain(job.pair.describe(needs.error()));
-  auto disks = disks_with(job, *needs);
+  auto disks = group_by_disk(job, *needs);
   if (!disks) return explain(disks.error());
   int64_t copied_bytes = 0;
   for (const int64_t bytes : needs->copies) copied_bytes += bytes;
   TrimRequests requests;
   for (auto& [id, disk] : *disks) {
     trim_if_short(job, disk, copied_bytes / std::ssize(*disks), requests);
-    if (auto fits = check_disk(job, disk); !fits) return RestoreRoom{fits.error()};
+    if (auto fits = check_disk(job, disk); !fits) return SpaceCheckResult{fits.error()};
   }
-  if (auto fits = check_copies(*disks, std::move(needs->copies)); !fits) return RestoreRoom{fits.error()};
-  return RestoreRoom{.trimmed = std::move(requests)};
+  if (auto fits = check_copies(*disks, std::move(needs->copies)); !fits) return SpaceCheckResult{fits.error()};
+  return SpaceCheckResult{.trimmed = std::move(requests)};
 }
 
 }  // namespace voldfs::dht
