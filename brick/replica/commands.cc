@@ -23,7 +23,7 @@ Explained<Id> named_voter(const ReplicaParts& parts, Primary& primary, const nlo
   if (!id) return explain(std::string("The field \"") + field + "\" must be the id of a replica.");
   if (const Id& self = parts.directory.identity().replica; is_same_replica(*id, self)) return self;
   for (const MemberState& member : primary.membership().members())
-    if (member.peer.replica == *id && member.can_succeed()) return member.peer.voter;
+    if (member.peer.replica == *id && member.can_take_over()) return member.peer.voter;
   return explain("The replica " + id->uuid() + " is not in sync: wait until it is healed, or name another one.");
 }
 
@@ -31,7 +31,7 @@ Explained<void> promote(const ReplicaParts& parts) {
   if (parts.copy == nullptr) return explain("An arbiter has no files: promote a data replica.");
   if (parts.copy->journal().state().condition == Condition::kUnusable)
     return explain("This replica is blank or partly healed: promote another one, or copy its files by hand.");
-  if (parts.copy->tree().erasure().is_erased())
+  if (parts.copy->tree().metadata_watch().is_erased())
     return explain("Files of this replica's .voldfs were removed or replaced: promote another one.");
   if (parts.serves() || parts.roles->secondary().has_link())
     return explain("The set has a primary, and a promotion would split it. Turn the other replicas off first.");
@@ -51,7 +51,7 @@ Explained<void> hand_over(const ReplicaParts& parts, Primary& primary, const nlo
   if (!named) return explain(named.error());
   const Id successor = named->is_none() ? primary.best_successor() : *named;
   if (successor.is_none()) return explain("No other replica is in sync: try again when one is healed.");
-  if (successor != parts.directory.identity().replica) primary.request_retirement({"it was asked to", successor});
+  if (successor != parts.directory.identity().replica) primary.request_step_down({"it was asked to", successor});
   return {};
 }
 

@@ -40,7 +40,7 @@ class Replica::Impl {
  public:
   Impl(ReplicaOptions options, std::shared_ptr<store::BrickDirectory> directory)
       : options_(std::move(options)),
-        patience_{options_.election_timeout_ms},
+        timeouts_{options_.election_timeout_ms},
         directory_(std::move(directory)),
         access_(*directory_, options_.server.store.map_file),
         disk_meter_(options_.meters_disk ? DiskMeter::counters_of(directory_->root()) : unique_fd()) {}
@@ -70,7 +70,7 @@ class Replica::Impl {
   void wake_roles();
 
   const ReplicaOptions options_;
-  const Patience patience_;
+  const Timeouts timeouts_;
   const std::shared_ptr<store::BrickDirectory> directory_;
   server::AccessControl access_;
   const Dialer dial_ = make_dialer(*directory_, access_, options_.server.listen_address);
@@ -80,7 +80,7 @@ class Replica::Impl {
   std::atomic<int64_t> unavailable_until_ms_{0};
   PrimarySearches searches_;
   server::MountReports reports_;
-  MountReach reach_{searches_, patience_};
+  MountReach reach_{searches_, timeouts_};
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and paths_, context_ and roles_
   std::optional<DiskWatch> disk_;
@@ -136,7 +136,7 @@ Explained<void> Replica::Impl::open() {
       return view ? view->primary : Id{};
     });
     context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, reach_, *paths_,
-                             dial_, patience_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
+                             dial_, timeouts_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
   }
@@ -146,7 +146,7 @@ Explained<void> Replica::Impl::open() {
 void Replica::Impl::watch_disk() {
   const DiskWatch::Options watch{.thread_name = "disk_watch",
                                  .period_ms = kDiskLookMs,
-                                 .hang_ms = patience_.disk_hang_ms(),
+                                 .hang_ms = timeouts_.disk_hang_ms(),
                                  .looks_first = true,
                                  .has_other_fault = [this] { return own_fault() != nullptr; }};
   disk_.emplace(directory_->dot(), watch, [this](DiskHealth before, DiskHealth now) {
@@ -162,7 +162,7 @@ void Replica::Impl::watch_disk() {
 // The remedy for what keeps this copy out of its set, although its file system works. Null: nothing does.
 const char* Replica::Impl::own_fault() {
   if (!copy_) return nullptr;
-  if (copy_->tree().erasure().finds_erased()) return kErasedRemedy;
+  if (copy_->tree().metadata_watch().check_erased()) return kErasedRemedy;
   return copy_->journal().note_start() ? nullptr : "Its journal cannot be written. Make room on its disk.";
 }
 
@@ -198,7 +198,7 @@ Explained<void> Replica::Impl::listen() {
       .mount_reports = &reports_,
   };
   if (roles_) handlers.read = std::bind_front(&Secondary::read, &roles_->secondary());
-  auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers), patience_.stall_ms());
+  auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers), timeouts_.stall_ms());
   if (!gateway) return explain(gateway.error());
   gateway_ = std::move(*gateway);
   if (roles_) roles_->start(*gateway_);

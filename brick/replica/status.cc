@@ -77,7 +77,7 @@ std::vector<status::Peer> describe_peers(const ReplicaParts& parts, Primary& pri
   return peers;
 }
 
-status::Verification describe_verification(const VerificationState& state, const SetGoal& goal) {
+status::Verification describe_verification(const VerificationStatus& state, const SetGoal& goal) {
   status::Verification shown{state.is_running, state.finished_at, state.progress ? state.progress->inodes.load() : 0,
                              state.progress ? state.progress->bytes.load() : 0, state.error};
   shown.sweep_error = state.sweep_error;
@@ -135,14 +135,14 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
   if (view) replica.view = describe_view(*view, goal);
   if (parts.copy != nullptr) {
     replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());
-    replica.erased = parts.copy->tree().erasure().is_erased();
+    replica.erased = parts.copy->tree().metadata_watch().is_erased();
     if (replica.erased) replica.condition = Condition::kUnusable;
-    replica.verified_at = parts.copy->examined().sweeps.verified_at();
-    replica.swept_at = parts.copy->examined().sweeps.swept_at();
+    replica.verified_at = parts.copy->as_compared_copy().sweeps.verified_at();
+    replica.swept_at = parts.copy->as_compared_copy().sweeps.swept_at();
   }
   if (leads) {
     const std::vector<MemberState> members = primary->membership().members();
-    const auto is_current = [](const MemberState& each) { return each.can_succeed() && !each.peer.is_provisional; };
+    const auto is_current = [](const MemberState& each) { return each.can_take_over() && !each.peer.is_provisional; };
     const auto current = static_cast<size_t>(std::ranges::count_if(members, is_current));
     replica.settled =
         parts.serves() && !voter.is_proposing && is_settled(*view, goal) && current + 1 == view->in_sync.size();
@@ -160,12 +160,12 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
   uint64_t in_sync = 1, pending = 0, sent_bytes = 0, failing = 0;
   for (const MemberState& member : primary.membership().members()) {
     const PeerState& peer = member.peer;
-    if (member.can_succeed()) ++in_sync;
+    if (member.can_take_over()) ++in_sync;
     if (!member.is_in_sync && !peer.heal.error.empty()) ++failing;
     pending += items_pending(member, *parts.copy, primary);
     sent_bytes += peer.earlier_heals_sent_bytes + (peer.heal.progress ? peer.heal.progress->bytes_sent.load() : 0);
   }
-  const VerificationState verification = primary.verifier().state();
+  const VerificationStatus verification = primary.verifier().state();
   const auto differences = std::ranges::count(verification.findings, false, &status::Difference::repaired);
   text.add("set_in_sync", "Data replicas of the set that are in sync and answer.", in_sync);
   text.add("set_data_replicas", "Data replicas that the set should have.", goal.data_replicas());
@@ -225,11 +225,11 @@ std::string prometheus_document(const ReplicaParts& parts) {
     text.add("quarantine_unrepaired", "Those of them that are not repaired.", kept.unrepaired);
     text.add("quarantine_bytes", "Bytes that the quarantine takes.", kept.disputed.bytes + kept.unexplained.bytes);
     text.add("verified_timestamp_seconds", "When the last verification of its set ended, or it was made.",
-             static_cast<uint64_t>(parts.copy->examined().sweeps.verified_at()));
+             static_cast<uint64_t>(parts.copy->as_compared_copy().sweeps.verified_at()));
     text.add("prefetches_total", "Changes for which it has read ahead from its disk.",
              parts.copy->prefetcher().count());
     text.add("swept_timestamp_seconds", "When its last sweep ended, or its process began.",
-             static_cast<uint64_t>(parts.copy->examined().sweeps.swept_at()));
+             static_cast<uint64_t>(parts.copy->as_compared_copy().sweeps.swept_at()));
   }
   if (parts.roles != nullptr) {
     text.add("local_read_bytes_total", "Bytes that mounts on its host have read from it as a secondary.",

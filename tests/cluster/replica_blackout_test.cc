@@ -78,7 +78,7 @@ class ReplicaBlackoutFault : public testing::Test {
         else ASSERT_EQ(::fallocate(copy.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, kBlockBytes), 0);
       }
     }
-    doubtful_ = unsynced;
+    uncertain_ = unsynced;
     set().start(0), set().start(1);
     primary_ = set().primary();
     const nlohmann::json peer = set().peer_status(1 - primary_);
@@ -90,7 +90,7 @@ class ReplicaBlackoutFault : public testing::Test {
 
   void work() {
     for (int i = 0; i < 40; ++i) {
-      const size_t block = doubtful_[random_() % doubtful_.size()];
+      const size_t block = uncertain_[random_() % uncertain_.size()];
       if (i % 4 == 0) {
         write(block);
       } else if (i % 4 != 1) {
@@ -115,7 +115,7 @@ class ReplicaBlackoutFault : public testing::Test {
   std::unique_ptr<dht::Volume> volume_;
   dht::OpenFilePtr file_;
   std::map<size_t, std::string> known_;
-  std::vector<size_t> doubtful_;
+  std::vector<size_t> uncertain_;
   size_t primary_ = 0;
 };
 
@@ -155,7 +155,7 @@ TEST_F(ReplicaBlackoutFault, ProvisionalReplicaRestarts_ItIsHealedBeforeItCounts
 TEST_F(ReplicaBlackoutFault, FileBecomesImmutable_ItsReadsStillWork) {
   ASSERT_NO_FATAL_FAILURE(black_out());
   ASSERT_EQ(code(volume_->set_flags(file_->node(), FS_IMMUTABLE_FL, kRoot)), 0);
-  for (const size_t block : doubtful_) ASSERT_NO_FATAL_FAILURE(read(block));
+  for (const size_t block : uncertain_) ASSERT_NO_FATAL_FAILURE(read(block));
   EXPECT_EQ(set().peer_status(1 - primary_)["provisional"], true);
   ASSERT_EQ(code(volume_->set_flags(file_->node(), 0, kRoot)), 0);
   expect_settled_and_equal();

@@ -135,7 +135,7 @@ class ReplicaDamageFault : public testing::TestWithParam<DamageParam> {
   std::unique_ptr<dht::Volume> volume_;
 };
 
-TEST_P(ReplicaDamageFault, SoundCopy_IsServedOrKept_AndTheAdministratorIsTold) {
+TEST_P(ReplicaDamageFault, IntactCopy_IsServedOrKept_AndTheAdministratorIsTold) {
   ASSERT_NO_FATAL_FAILURE(play_sequel());
   ASSERT_TRUE(eventually([&] {
     const auto all = entries_and_contents();

@@ -306,8 +306,8 @@ TEST_F(ReplicaRolesFault, Verification_ThroughAHandoverAndARestart_GoesOnInsideA
 TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministrator) {
   found(Replicas::kTwo);
   corrupt(0);
-  const std::filesystem::path sound = set().path(1) / "first";
-  last_write_time(sound, last_write_time(sound));  // as with rot, the ctimes do not tell which is sound
+  const std::filesystem::path intact = set().path(1) / "first";
+  last_write_time(intact, last_write_time(intact));  // as with rot, the ctimes do not tell which is sound
   EXPECT_EQ(verify().at(0)["repaired"], false);
   EXPECT_EQ(verify({{"command", "verify"}, {"source", id(1)}}).at(0)["repaired"], true);
   EXPECT_TRUE(eventually([&] { return on_disk(0, "first") == "first"; }));

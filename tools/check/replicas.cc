@@ -71,7 +71,7 @@ Explained<void> mark_for_full_heal(const BrickScan& scan, Condition at_best) {
   if (!tree) return explain(scan.path + ": " + tree.error());
   const auto journal = replica::Journal::open(**tree, store::boot_of(scan.root.get(), {}));
   if (!journal) return explain(scan.path + ": " + journal.error());
-  if (const auto noted = replica::note_all_touches(**tree); !noted)
+  if (const auto noted = replica::note_all_out_of_band_changes(**tree); !noted)
     return explain("The index of " + scan.path + " cannot be read: " +
                    std::generic_category().message(noted.error().code) + ". Nothing is repaired.");
   (*journal)->invalidate(at_best, {});

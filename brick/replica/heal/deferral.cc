@@ -20,14 +20,14 @@ bool may_be_deferred(const InodeState& file) {
 
 }  // namespace
 
-void Deferral::insist(const Region& region) {
+void Deferral::require(const Region& region) {
   if (!is_on_) return;
-  if (insisted_.size() < kDeferredRangesMax) insisted_.add(region.inode, region.end_key());
-  else insisted_.add_joined(region.inode, region.end_key());
+  if (required_.size() < kDeferredRangesMax) required_.add(region.inode, region.end_key());
+  else required_.add_joined(region.inode, region.end_key());
 }
 
 bool Deferral::take(const InodeWork& work, const LinkedInode& file) {
-  if (!is_on_ || ranges_ >= kDeferredRangesMax || insisted_.contains(work.key) || !may_be_deferred(file.state))
+  if (!is_on_ || ranges_ >= kDeferredRangesMax || required_.contains(work.key) || !may_be_deferred(file.state))
     return false;
   for (const auto& [begin, limit] : work.bytes) {
     const uint64_t end = std::min(limit, file.state.stat.size);
@@ -41,7 +41,7 @@ bool Deferral::take(const InodeWork& work, const LinkedInode& file) {
 
 bool Deferral::is_worth_it() const { return bytes_ + ranges_ * kBytesPerSeek > kUndeferredBytesMax; }
 
-void Deferral::give_up(WorkList& work) {
+void Deferral::cancel(WorkList& work) {
   is_on_ = false;
   for (const auto& [file, ranges] : std::exchange(files_, {}))
     for (const auto& [begin, end] : ranges) work.add({Region::Kind::kData, file, {}, {}, begin, end});

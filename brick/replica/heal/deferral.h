@@ -15,7 +15,7 @@ class Deferral {
 
   bool is_on() const { return is_on_; }
   // The target lacks the region, or knows that its copy is damaged.
-  void insist(const Region& region);
+  void require(const Region& region);
   // True: the data of `work` is deferred.
   bool take(const InodeWork& work, const LinkedInode& file);
 
@@ -23,11 +23,11 @@ class Deferral {
   // Whether comparing them now would take longer than a second heal is worth.
   bool is_worth_it() const;
   // Defers no more, and returns what was deferred to `work`.
-  void give_up(WorkList& work);
+  void cancel(WorkList& work);
 
  private:
   bool is_on_;
-  RangeSet<InodeKey> insisted_;  // beyond kDeferredRangesMax ranges, they are widened
+  RangeSet<InodeKey> required_;  // beyond kDeferredRangesMax ranges, they are widened
   DeferredRanges::Files files_;
   uint64_t ranges_ = 0, bytes_ = 0;
 };

@@ -14,10 +14,11 @@
 
 namespace voldfs::replica {
 
-DirectoryPatcher::DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, Staging& staging)
+DirectoryPatcher::DirectoryPatcher(Tree& tree, HealRecorder& recorder, QuarantineWriter& quarantine_writer,
+                                   Staging& staging)
     : tree_(tree),
       recorder_(recorder),
-      salvage_(salvage),
+      quarantine_writer_(quarantine_writer),
       staging_(staging),
       names_(tree, recorder),
       seed_(IdHash{}(Id::random())) {}
@@ -33,7 +34,7 @@ Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchSt
     return std::exchange(listed_dir_, {}) == key ? remove_unlisted(key, dir, step.part) : fail(EBADMSG);
   }
   if (listed_dir_ == key) listed_.push_back(fingerprint(step.name));
-  if (step.kind == PatchStep::Kind::kDoubtfulEntry) return set_doubtful_entry(key, dir, step.name.c_str(), step.inode);
+  if (step.kind == PatchStep::Kind::kDamagedEntry) return set_damaged_entry(key, dir, step.name.c_str(), step.inode);
   return set_entry(key, dir, step.name.c_str(), step.inode);
 }
 
@@ -43,8 +44,8 @@ Result<LinkedInode> DirectoryPatcher::open_in_tree(const InodeKey& key, bool is_
   if (!inode || key <= store::kDotKey) return inode;
   const int fd = inode->fd.get();
   const bool is_directory = S_ISDIR(inode->state.stat.mode);
-  const bool may_be_outside =
-      is_suspect && !is_directory && !remade_.contains(key) && (inode->state.stat.links > 1 || !tree_.cached_path(fd));
+  const bool may_be_outside = is_suspect && !is_directory && !recreated_.contains(key) &&
+                              (inode->state.stat.links > 1 || !tree_.cached_path(fd));
   if (!may_be_outside && !tree_.is_moved_out(fd, key)) return inode;
   auto forgotten = recorder_.will_change({Item::Kind::kAttributes, key});
   if (forgotten && is_directory) {
@@ -59,13 +60,13 @@ Result<LinkedInode> DirectoryPatcher::open_in_tree(const InodeKey& key, bool is_
 }
 
 Result<void> DirectoryPatcher::abandon(const InodeKey& key) {
-  if (remade_.size() < kReportEntriesMax) remade_.insert(key);
+  if (recreated_.size() < kReportEntriesMax) recreated_.insert(key);
   return tree_.forget(key);
 }
 
-// `is_sound`: the primary can give the inode, so this replica's copy is not needed.
+// `is_intact`: the primary can give the inode, so this replica's copy is not needed.
 Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
-                                         bool is_sound) {
+                                         bool is_intact) {
   const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
   if (!present) return leave_to_fsck(present.error(), key, name, wanted.key);
   if (*present == wanted) return {};
@@ -75,22 +76,23 @@ Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const cha
     auto removed = staging_.put(key, dir, name, present->key == wanted.key ? InodeKey{} : present->key);
     if (!removed) return removed;
   }
-  const bool is_suspect = is_sound && salvage_.quarantine().mark_of(key) != Mark::kNone;
+  const bool is_suspect = is_intact && quarantine_writer_.quarantine().mark_of(key) != Mark::kNone;
   return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted, is_suspect);
 }
 
 // What is here may be the sound copy, and stays. A free name gets a withheld inode, so that it gives EIO and not
 // ENOENT.
-Result<void> DirectoryPatcher::set_doubtful_entry(const InodeKey& key, int dir, const char* name,
-                                                  const InodeIdentity& wanted) {
+Result<void> DirectoryPatcher::set_damaged_entry(const InodeKey& key, int dir, const char* name,
+                                                 const InodeIdentity& wanted) {
   const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
   if (!present) return leave_to_fsck(present.error(), key, name, {});
   const std::string path = path_below(path_of(tree_, key), name);
   if (!present->key.is_none()) {
-    const bool may_be_replaced = *present != wanted && salvage_.is_explained(key, name);
-    return salvage_.skip(present->key, may_be_replaced ? std::optional(path) : std::nullopt);
+    const bool may_be_replaced = *present != wanted && quarantine_writer_.is_logged_change(key, name);
+    return quarantine_writer_.skip(present->key, may_be_replaced ? std::optional(path) : std::nullopt);
   }
-  const auto skipped = salvage_.skip(wanted.key, open_in_tree(wanted.key) ? std::nullopt : std::optional(path));
+  const auto skipped =
+      quarantine_writer_.skip(wanted.key, open_in_tree(wanted.key) ? std::nullopt : std::optional(path));
   return skipped ? set_entry(key, dir, name, wanted, false) : skipped;
 }
 
@@ -98,9 +100,10 @@ Result<void> DirectoryPatcher::leave_to_fsck(Error error, const InodeKey& key, c
                                              const InodeKey& wanted) {
   if (!tree_.is_damage(error)) return fail(error);
   const std::string path = path_of(tree_, key);
-  if (auto marked = salvage_.leave_to_fsck(key, path, Mark::kDamaged, error.code == EXDEV); !marked) return marked;
+  if (auto marked = quarantine_writer_.leave_to_fsck(key, path, Mark::kDamaged, error.code == EXDEV); !marked)
+    return marked;
   if (wanted.is_none() || open_linked(tree_, wanted)) return {};
-  return salvage_.leave_to_fsck(wanted, path_below(path, name), Mark::kWithheld);
+  return quarantine_writer_.leave_to_fsck(wanted, path_below(path, name), Mark::kWithheld);
 }
 
 Result<void> DirectoryPatcher::remove_unlisted(const InodeKey& key, int dir, ListingPart part) {

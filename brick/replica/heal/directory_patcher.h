@@ -12,7 +12,7 @@ namespace voldfs::replica {
 // Applies steps about entries to the target's directories. The caller then restores their attributes. One thread.
 class DirectoryPatcher {
  public:
-  DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, Staging& staging);
+  DirectoryPatcher(Tree& tree, HealRecorder& recorder, QuarantineWriter& quarantine_writer, Staging& staging);
 
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
   // The entry at which the last apply() has failed. Empty: the directory itself.
@@ -21,13 +21,13 @@ class DirectoryPatcher {
   // and the result is ESTALE, so that a new one is made. With `is_suspect`, any doubt counts as moved out.
   Result<LinkedInode> open_in_tree(const InodeKey& key, bool is_suspect = false);
   // Whether this heal has replaced the inode in that way. Other names in the tree may still lead to the old one.
-  bool has_remade(const InodeKey& key) const { return remade_.contains(key); }
+  bool has_recreated(const InodeKey& key) const { return recreated_.contains(key); }
 
  private:
   Result<void> abandon(const InodeKey& key);
   Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
-                         bool is_sound = true);
-  Result<void> set_doubtful_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+                         bool is_intact = true);
+  Result<void> set_damaged_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
   // Returns `error` unless it is damage. `wanted`: what the name should lead to, if anything.
   Result<void> leave_to_fsck(Error error, const InodeKey& key, const std::string& name, const InodeKey& wanted);
   Result<void> remove_unlisted(const InodeKey& key, int dir, ListingPart part);
@@ -44,11 +44,11 @@ class DirectoryPatcher {
 
   Tree& tree_;
   HealRecorder& recorder_;
-  Salvage& salvage_;
+  QuarantineWriter& quarantine_writer_;
   Staging& staging_;
   NameChanger names_;
   const uint64_t seed_;
-  std::set<InodeKey> remade_;     // at most kReportEntriesMax; the sweep finds the other names of the rest
+  std::set<InodeKey> recreated_;  // at most kReportEntriesMax; the sweep finds the other names of the rest
   InodeKey listed_dir_;           // a listing may span batches
   std::vector<uint64_t> listed_;  // the fingerprints of its names so far
   std::string failed_name_;

@@ -33,7 +33,7 @@ Result<void> FilePatcher::drop_record_if_rotten(uint64_t offset) {
   const auto probed = pread_fully(file_.fd.get(), buffer_.first(1), begin);
   if (probed || !is_disk_error(probed.error())) return probed.map([](size_t) {});
   const uint64_t from = begin, to = std::min(end, stat.st_size);
-  if (auto kept = salvage_.before_clearing(key_, file_, from, to); !kept) return kept;
+  if (auto kept = quarantine_writer_.before_clearing(key_, file_, from, to); !kept) return kept;
   if (auto asked = recorder_.will_need({Item::Kind::kData, key_, {}, from, to}); !asked) return asked;
   const int fd = writable_.get();
   // A punch ends at the file's end, and so would read the last record.
@@ -45,7 +45,7 @@ Result<void> FilePatcher::drop_record_if_rotten(uint64_t offset) {
 Result<void> FilePatcher::resize(uint64_t size) {
   const uint64_t present = file_.state.stat.size;
   if (size == present) return {};
-  if (auto kept = salvage_.before_clearing(key_, file_, size, present); !kept) return kept;
+  if (auto kept = quarantine_writer_.before_clearing(key_, file_, size, present); !kept) return kept;
   if (auto prepared = prepare_change(std::min(size, present), std::max(size, present)); !prepared) return prepared;
   const auto truncate = [this](uint64_t to) {
     return call_result(::ftruncate(writable_.get(), static_cast<off_t>(to)));
@@ -55,7 +55,7 @@ Result<void> FilePatcher::resize(uint64_t size) {
   if (resized || resized.error().code != EIO) return resized;
   // The kernel first reads the last page, and cannot. So that page goes, and is asked for.
   const uint64_t end = std::min(size, present), begin = end / kHealPageBytes * kHealPageBytes;
-  return salvage_.before_clearing(key_, file_, begin, end)
+  return quarantine_writer_.before_clearing(key_, file_, begin, end)
       .and_then([&] {
         return recorder_.will_need({Item::Kind::kData, key_, {}, begin, Item::kToEnd});
       })
@@ -69,7 +69,7 @@ Result<void> FilePatcher::write(uint64_t offset, std::span<const std::byte> data
     const auto present = read(offset, end);
     if (!present.empty() && std::memcmp(present.data(), data.data(), data.size()) == 0) return {};
   }
-  if (auto kept = salvage_.before_write(key_, file_, offset, data, buffer_); !kept) return kept;
+  if (auto kept = quarantine_writer_.before_write(key_, file_, offset, data, buffer_); !kept) return kept;
   if (auto prepared = prepare_change(offset, end); !prepared) return prepared;
   auto written = change_past_rot(offset, end, [&] { return pwrite_fully(writable_.get(), data, offset); });
   // To write the last part of a file, the kernel first reads its page, which may be the damaged one.
@@ -87,7 +87,7 @@ Result<void> FilePatcher::clear(const Extent& wanted) {
     if (!present) return fail(present.error());
     offset = present->end;
     if (present->kind == wanted.kind) continue;
-    if (auto kept = salvage_.before_clearing(key_, file_, present->begin, present->end); !kept) return kept;
+    if (auto kept = quarantine_writer_.before_clearing(key_, file_, present->begin, present->end); !kept) return kept;
     if (auto prepared = prepare_change(present->begin, present->end); !prepared) return prepared;
     const auto allocate = [&](int mode) {
       return call_result(::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),

@@ -7,7 +7,7 @@
 
 #include "brick/base/disk/extents.h"
 #include "brick/replica/heal/heal_recorder.h"
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 
 namespace voldfs::replica {
 
@@ -16,9 +16,14 @@ namespace voldfs::replica {
 class FilePatcher {
  public:
   // `buffer` has kHealChunkBytes.
-  FilePatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, const InodeKey& key, const LinkedInode& file,
-              std::span<std::byte> buffer)
-      : tree_(tree), recorder_(recorder), salvage_(salvage), key_(key), file_(file), buffer_(buffer) {}
+  FilePatcher(Tree& tree, HealRecorder& recorder, QuarantineWriter& quarantine_writer, const InodeKey& key,
+              const LinkedInode& file, std::span<std::byte> buffer)
+      : tree_(tree),
+        recorder_(recorder),
+        quarantine_writer_(quarantine_writer),
+        key_(key),
+        file_(file),
+        buffer_(buffer) {}
 
   Result<void> resize(uint64_t size);
   Result<void> write(uint64_t offset, std::span<const std::byte> data);
@@ -39,7 +44,7 @@ class FilePatcher {
 
   Tree& tree_;
   HealRecorder& recorder_;
-  Salvage& salvage_;
+  QuarantineWriter& quarantine_writer_;
   const InodeKey key_;
   const LinkedInode& file_;
   const std::span<std::byte> buffer_;

@@ -17,12 +17,12 @@ namespace voldfs::replica {
 void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, const InodeKey& key,
                                 bool is_past_first_heal) {
   const store::RootScope root;
-  if (tree.ctimes().doubt_of(dir, key) <= Doubt::kUnconfirmed) return;
+  if (tree.ctimes().unverified_level(dir, key) <= UnverifiedLevel::kUnconfirmed) return;
   const auto is_foreign = [&](const char* name, int inode) {
     // The replica's own new entry lacks a key only while the change of its directory is in flight.
     if (tree.key_of(inode) != fail(ENODATA) || tree.in_flight().contains(key) || tree.key_of(inode) != fail(ENODATA))
       return false;
-    if (!is_past_first_heal && !tree.has_appeared(dir, key, name)) return false;
+    if (!is_past_first_heal && !tree.was_created_out_of_band(dir, key, name)) return false;
     // A new directory stays if somebody has moved files of the volume into it. A heal moves those back.
     return walk_tree(inode, ".", [&](const WalkedEntry& below) {
       return tree.key_at(below.dir, below.name) ? Walk::kStop : Walk::kGoOn;

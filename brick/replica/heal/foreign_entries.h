@@ -10,7 +10,7 @@ namespace voldfs::replica {
 // and left to a heal. Any thread.
 //
 // Files from before the set have no key either, until the first full heal. Unless `is_past_first_heal`, only those
-// that were born later are moved (Tree::has_appeared()).
+// that were born later are moved (Tree::was_created_out_of_band()).
 void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, const InodeKey& key,
                                 bool is_past_first_heal);
 

@@ -28,15 +28,15 @@ enum class HealMessage : uint16_t {
   kRetry = 74,
   kFinish = 75,
   kProbes = 76,
-  // With kLinkDisputes.
-  kSeekLost = 77,
+  // With kLinkRepair.
+  kFindLost = 77,
   kSurvey = 78,
-  kWeigh = 79,
+  kCollectEvidence = 79,
   kConfirm = 80,
   kMark = 81,
   kSwept = 82,
-  // With kLinkDoubts.
-  kVouch = 83,
+  // With kLinkOutOfBand.
+  kMarkVerified = 83,
   // With kLinkPasses.
   kPasses = 84,
   kPacedProbes = 85,

@@ -35,9 +35,9 @@ class HealHost {
   // Not frozen: the same for the updates that have begun, however long it takes. False: one has left.
   virtual bool catch_up() = 0;
   // The primary cannot read this, or has lost it. True: it hands over to a replica that can.
-  virtual bool give_way(const Item& damaged) = 0;
-  // The primary is about to copy a touched inode. As DamageSink::vouch().
-  virtual Result<bool> vouch(int fd, const InodeKey& key) = 0;
+  virtual bool hand_over_for_damage(const Item& damaged) = 0;
+  // The primary is about to copy a touched inode. As DamageSink::verify_before_use().
+  virtual Result<bool> verify_before_use(int fd, const InodeKey& key) = 0;
 };
 
 }  // namespace voldfs::replica

@@ -7,7 +7,7 @@
 
 #include "brick/base/check.h"
 #include "brick/base/clock.h"
-#include "brick/replica/heal/explanations.h"
+#include "brick/replica/heal/logged_changes.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch_maker.h"
@@ -29,7 +29,7 @@ class HealRounds {
         host_(host),
         progress_(progress),
         options_(options),
-        has_disputes_((link.features() & kLinkDisputes) != 0),
+        supports_repair_((link.features() & kLinkRepair) != 0),
         channel_(link, options.silence_ms),
         work_(options.work_max),
         deferral_(options.may_defer && (link.features() & kLinkProvisional) != 0),
@@ -105,7 +105,7 @@ class HealRounds {
   }
 
   Result<void> converge() {
-    if (has_disputes_) explanations_left_ = kExplanationsSentMax;
+    if (supports_repair_) logged_changes_left_ = kLoggedChangesSentMax;
     uint64_t previous_cost = UINT64_MAX;
     for (int freezes = 0; freezes < kFreezesMax;) {
       if (auto done = std::exchange(is_name_search_due_, false) ? compare_directories() : Result<void>(); !done)
@@ -130,7 +130,7 @@ class HealRounds {
   }
 
   Result<bool> try_to_finish() {
-    if (!deferral_.is_worth_it()) deferral_.give_up(work_);
+    if (!deferral_.is_worth_it()) deferral_.cancel(work_);
     // A round beforehand leaves little of the mapped files to send, and brings them into the caches.
     auto done = add_mapped_files().and_then([&] { return run_round(host_.settled_position()); });
     if (!done) return fail(done.error());
@@ -153,7 +153,7 @@ class HealRounds {
     VarintWriter request;
     request.position(*position);
     if (!deferral_.files().empty()) {
-      if (!host_.defer(deferral_.files())) return deferral_.give_up(work_), false;
+      if (!host_.defer(deferral_.files())) return deferral_.cancel(work_), false;
       request.number(1);
     }
     const auto finished = pipeline_.ask(HealMessage::kFinish, request);
@@ -182,7 +182,7 @@ class HealRounds {
       }
     }
     sweep_start_ = kEndOfKeys;
-    const auto is_whole = retry_postponed().and_then([&] { return damage_.seek_lost(); });
+    const auto is_whole = retry_postponed().and_then([&] { return damage_.find_lost(); });
     if (!is_whole) return fail(is_whole.error());
     return *is_whole ? Result<void>() : compare_directories();
   }
@@ -223,9 +223,9 @@ class HealRounds {
     for (const Region& region : regions) {
       add(region);
       damage_.note_changed(region);
-      if (explanations_left_ == 0 || !Explanations::is_exact(region)) continue;
-      --explanations_left_;
-      if (auto sent = pipeline_.add_explanation(region); !sent) return sent;
+      if (logged_changes_left_ == 0 || !LoggedChanges::is_exact(region)) continue;
+      --logged_changes_left_;
+      if (auto sent = pipeline_.add_logged_change(region); !sent) return sent;
     }
     return {};
   }
@@ -261,7 +261,7 @@ class HealRounds {
     for (;;) {
       const auto has_more = maker_.settle().and_then([&] { return pipeline_.ask(HealMessage::kCollect); });
       if (!has_more) return fail(has_more.error());
-      const auto nameless = maker_.judge_nameless();
+      const auto nameless = maker_.resolve_nameless();
       if (!nameless) return fail(nameless.error());
       nameless_ = nameless->alive;
       if (!*has_more && nameless->gone == 0) return {};
@@ -285,7 +285,7 @@ class HealRounds {
   void add_wanted(const Region& region) {
     if (has_target_log_) damage_.note_of_target(region);
     else damage_.note_changed(region);
-    if (!is_reading_log_ || SourceDamage::is_mark(region)) deferral_.insist(region);
+    if (!is_reading_log_ || SourceDamage::is_mark(region)) deferral_.require(region);
     add(region);
   }
 
@@ -293,7 +293,7 @@ class HealRounds {
     if (region.limit == kEndOfKeys) {
       if (region.kind == Region::Kind::kWhole) sweep_start_ = std::min(sweep_start_, region.inode);
       if (sweep_start_ <= store::kRootKey) progress_.is_full = true;
-      if (progress_.is_full) deferral_.give_up(work_);  // a bookmark says that all before it is equal
+      if (progress_.is_full) deferral_.cancel(work_);  // a bookmark says that all before it is equal
     }
     // Inodes that are made from now on are in the log. A sweep that included them might never end.
     if (region.is_key_range()) region.limit = std::min(region.limit, tree_.next_key());
@@ -329,7 +329,7 @@ class HealRounds {
   HealHost& host_;
   HealProgress& progress_;
   const HealOptions options_;
-  const bool has_disputes_;
+  const bool supports_repair_;
   HealChannel channel_;
   WorkList work_;
   Deferral deferral_;
@@ -343,8 +343,8 @@ class HealRounds {
   InodeKey sweep_start_ = kEndOfKeys;  // this round compares all inodes from here on entirely
   uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
   bool has_searched_names_ = false, is_name_search_due_ = false;
-  uint64_t explanations_left_ = 0;  // to be sent; none while the target must stay as it is
-  int64_t unit_cost_us_ = 0;        // what an inode, an entry or a block has taken in the last ordinary round
+  uint64_t logged_changes_left_ = 0;  // to be sent; none while the target must stay as it is
+  int64_t unit_cost_us_ = 0;          // what an inode, an entry or a block has taken in the last ordinary round
   int64_t slowdown_us_ = 0;
   bool is_slowdown_exhausted_ = false;  // even the longest delay has not let the rounds shrink
   int64_t checkpointed_ms_ = boottime_ms();

@@ -29,7 +29,7 @@ struct HealProgress {
   }
 };
 
-// At the primary: makes the tree of the replica that runs be_healed() equal to ours, while ours changes. On success it
+// At the primary: makes the tree of the replica that runs serve_heal() equal to ours, while ours changes. On success it
 // has called host.follow(). It always leaves the host thawed and the writers at full speed. Link::shut_down() cancels.
 Explained<void> heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, HealHost& host,
                      HealProgress& progress, const HealOptions& options = {});

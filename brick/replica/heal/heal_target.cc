@@ -28,14 +28,14 @@ class HealTarget {
     while (!has_finished_) {
       const auto served = channel_.receive().and_then([&](const auto& request) { return serve(request); });
       if (served) continue;
-      if (const auto& path = applier_.left_without_room(); path && store::is_full(served.error())) {
+      if (const auto& path = applier_.path_without_space(); path && store::is_full(served.error())) {
         channel_.abort("The quarantine has no room for the disputed copy of " + *path +
                        ". Free room on the disk, or save and then discard entries with voldctl volume quarantine.");
       }
       if (channel_.failure().empty()) channel_.abort("write " + applier_.failed_path(), served.error());
       return explain(channel_.failure());
     }
-    if (const auto closed = applier_.close_disputes(); !closed)
+    if (const auto closed = applier_.close_repaired_entries(); !closed)
       spdlog::warn("dispute_unwritten error={}", closed.error().code);
     return {};
   }
@@ -70,7 +70,7 @@ class HealTarget {
       case HealMessage::kCollect: return applier_.collect();
       case HealMessage::kCheckpoint: return checkpoint(reader);
       case HealMessage::kRetry: return retry();
-      case HealMessage::kSeekLost: return seek_lost(reader);
+      case HealMessage::kFindLost: return find_lost(reader);
       case HealMessage::kFinish: return finish(reader);
       default: return channel_.reject_message();
     }
@@ -97,7 +97,7 @@ class HealTarget {
 
   // Every heal repairs the marked inodes, and so may close their disputes.
   HealReport with_marked(HealReport report) const {
-    for (const QuarantineEntry& entry : quarantine_.open_disputes()) {
+    for (const QuarantineEntry& entry : quarantine_.unrepaired_entries()) {
       if (entry.mark != Mark::kTied && !entry.needs_fsck && !entry.inode.is_none())
         report.regions.push_back({Region::Kind::kWhole, entry.inode, key_after(entry.inode)});
     }
@@ -133,10 +133,10 @@ class HealTarget {
     return synced.map([&] { return applier_.retry(); });
   }
 
-  Result<HealReport> seek_lost(VarintReader& reader) {
+  Result<HealReport> find_lost(VarintReader& reader) {
     std::vector<InodeKey> keys;
     while (reader.has_more() && keys.size() < kReportEntriesMax) keys.push_back(reader.key());
-    return reader.is_complete() ? applier_.seek_lost(keys) : channel_.reject_message();
+    return reader.is_complete() ? applier_.find_lost(keys) : channel_.reject_message();
   }
 
   Result<HealReport> finish(VarintReader& reader) {
@@ -160,8 +160,8 @@ class HealTarget {
 
 }  // namespace
 
-Explained<void> be_healed(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
-                          const HealOptions& options) {
+Explained<void> serve_heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
+                           const HealOptions& options) {
   return HealTarget(tree, journal, quarantine, link, options).run();
 }
 

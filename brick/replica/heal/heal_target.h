@@ -10,7 +10,7 @@ namespace voldfs::replica {
 
 // The other end of heal(). Nothing else may change the tree meanwhile. The replica is kUnusable from before the first
 // change, and kExact after a success.
-Explained<void> be_healed(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
-                          const HealOptions& options = {});
+Explained<void> serve_heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
+                           const HealOptions& options = {});
 
 }  // namespace voldfs::replica

@@ -51,7 +51,7 @@ inline constexpr uint64_t kUnexplainedFreePercentMin = 10;  // of blocks and ino
 inline constexpr size_t kTrimmedAtOnceMax = 256;
 inline constexpr size_t kForeignEntriesMax = 16;  // Further foreign names of one directory share one entry.
 inline constexpr uint64_t kKeptWholeBytesMax = uint64_t{4} << 20;  // of a larger file only the replaced ranges are kept
-inline constexpr uint64_t kExplanationsSentMax = uint64_t{1} << 20;  // records in one heal; the rest explains nothing
+inline constexpr uint64_t kLoggedChangesSentMax = uint64_t{1} << 20;  // records in one heal; the rest explains nothing
 
 // Entries that are read to find the paths of inodes. Then an inode is named by its number.
 inline constexpr uint64_t kPathSearchEntriesMax = 1'000'000;

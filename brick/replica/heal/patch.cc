@@ -22,11 +22,11 @@ PatchStep read_patch_step(VarintReader& reader) {
     case kGone:
     case kSkipped:
     case kSkippedChanged:
-    case kTouched:
+    case kOutOfBand:
     case kLost: step.inode.key = reader.key(); break;
-    case kExplained: step.region = reader.region(); break;
+    case kLoggedChange: step.region = reader.region(); break;
     case kEntry:
-    case kDoubtfulEntry:
+    case kDamagedEntry:
       step.name = reader.entry_name();
       step.inode = {reader.key(), static_cast<uint32_t>(reader.number(S_IFMT)), reader.number(), reader.text()};
       if (step.inode.key.is_none() != (step.inode.type == 0)) reader.reject();
@@ -68,11 +68,11 @@ void PatchStep::encode(VarintWriter& writer) const {
     case Kind::kGone:
     case Kind::kSkipped:
     case Kind::kSkippedChanged:
-    case Kind::kTouched:
+    case Kind::kOutOfBand:
     case Kind::kLost: writer.key(inode.key); break;
-    case Kind::kExplained: writer.region(region); break;
+    case Kind::kLoggedChange: writer.region(region); break;
     case Kind::kEntry:
-    case Kind::kDoubtfulEntry:
+    case Kind::kDamagedEntry:
       writer.text(name).key(inode.key).number(inode.type).number(inode.rdev).text(inode.target);
       break;
     case Kind::kListingBegin:
@@ -93,12 +93,12 @@ Result<PatchBatch> PatchBatch::decode(std::span<const std::byte> payload) {
       batch.gone.push_back(step.inode.key);
     } else if (step.kind == PatchStep::Kind::kLost) {
       batch.lost.push_back(step.inode.key);
-    } else if (step.kind == PatchStep::Kind::kTouched) {
-      batch.touched.push_back(step.inode.key);
+    } else if (step.kind == PatchStep::Kind::kOutOfBand) {
+      batch.out_of_band.push_back(step.inode.key);
     } else if (step.kind == PatchStep::Kind::kSkipped || step.kind == PatchStep::Kind::kSkippedChanged) {
       batch.skipped.emplace_back(step.inode.key, step.kind == PatchStep::Kind::kSkippedChanged);
-    } else if (step.kind == PatchStep::Kind::kExplained) {
-      batch.explained.push_back(std::move(step.region));
+    } else if (step.kind == PatchStep::Kind::kLoggedChange) {
+      batch.logged_changes.push_back(std::move(step.region));
     } else if (step.kind == PatchStep::Kind::kInode) {
       auto state = take_state(step.data);
       Timestamp ctime;

@@ -26,14 +26,14 @@ struct PatchStep {
     kHole = 7,
     kPreallocated = 8,
     kCompare = 9,  // asks for the hashes of their blocks
-    // With kLinkDisputes.
-    kExplained = 10,       // an update has changed `region`
+    // With kLinkRepair.
+    kLoggedChange = 10,    // an update has changed `region`
     kLost = 11,            // as kGone, but no update has removed it; a crash may have
     kSkipped = 12,         // the primary's copy of `inode.key` is damaged
     kSkippedChanged = 13,  // the same, and the target's may be outdated
-    kDoubtfulEntry = 14,   // as kEntry, but the inode is damaged, and its key may be made up
-    // With kLinkDoubts.
-    kTouched = 15,  // another program may have changed what follows of `inode.key`
+    kDamagedEntry = 14,    // as kEntry, but the inode is damaged, and its key may be made up
+    // With kLinkOutOfBand.
+    kOutOfBand = 15,  // another program may have changed what follows of `inode.key`
   };
 
   Kind kind = Kind::kInode;
@@ -56,8 +56,8 @@ struct Patch {
 };
 
 struct PatchBatch {
-  std::vector<Region> explained;
-  std::vector<InodeKey> gone, lost, touched;
+  std::vector<Region> logged_changes;
+  std::vector<InodeKey> gone, lost, out_of_band;
   std::vector<std::pair<InodeKey, bool>> skipped;  // with whether it has changed
   std::vector<Patch> patches;
 

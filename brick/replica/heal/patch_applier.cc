@@ -20,16 +20,16 @@ PatchApplier::PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine,
       quarantine_(quarantine),
       reserve_(tree.dot()),
       recorder_(journal, tree.digests(), source, work_max),
-      salvage_(tree, quarantine, work_max),
-      staging_(tree, recorder_, salvage_),
-      directories_(tree, recorder_, salvage_, staging_),
+      quarantine_writer_(tree, quarantine, work_max),
+      staging_(tree, recorder_, quarantine_writer_),
+      directories_(tree, recorder_, quarantine_writer_, staging_),
       buffer_(kHealChunkBytes),
       postponed_(work_max) {}
 
 Result<HealReport> PatchApplier::apply(const PatchBatch& batch) {
   recorder_.expect(batch);
-  for (const Region& region : batch.explained) salvage_.explain(region);
-  for (const InodeKey& key : batch.touched) salvage_.doubt(key);
+  for (const Region& region : batch.logged_changes) quarantine_writer_.add_logged_change(region);
+  for (const InodeKey& key : batch.out_of_band) quarantine_writer_.distrust_source(key);
   for (const bool is_lost : {false, true}) {
     for (const InodeKey& key : is_lost ? batch.lost : batch.gone) {
       unknown_.erase(key);
@@ -75,7 +75,7 @@ HealReport PatchApplier::retry() {
   return HealReport{.has_more = is_retrying_};
 }
 
-Result<HealReport> PatchApplier::seek_lost(std::span<const InodeKey> keys) {
+Result<HealReport> PatchApplier::find_lost(std::span<const InodeKey> keys) {
   HealReport report;
   for (const InodeKey& key : keys) {
     const auto inode = open_linked(tree_, key);
@@ -87,17 +87,18 @@ Result<HealReport> PatchApplier::seek_lost(std::span<const InodeKey> keys) {
 
 Result<void> PatchApplier::skip(const InodeKey& key, bool has_changed) {
   unknown_.erase(key);
-  if (auto spared = staging_.spare(key); !spared) return spared;
+  if (auto preserved = staging_.preserve(key); !preserved) return preserved;
   const bool is_outdated = has_changed && quarantine_.mark_of(key) != Mark::kWithheld && tree_.open_inode(key, O_PATH);
-  return salvage_.skip(key, is_outdated ? std::optional(path_of(tree_, key)) : std::nullopt);
+  return quarantine_writer_.skip(key, is_outdated ? std::optional(path_of(tree_, key)) : std::nullopt);
 }
 
 Result<void> PatchApplier::finish() {
   if (recorder_.needed().size() > 0 || postponed_.size() > 0) return fail(EPROTO);
   // No name has brought these. They may lie below a directory that cannot be read, and be outdated after its repair.
-  const bool needs_fsck = std::ranges::any_of(quarantine_.open_disputes(), &QuarantineEntry::needs_fsck);
+  const bool needs_fsck = std::ranges::any_of(quarantine_.unrepaired_entries(), &QuarantineEntry::needs_fsck);
   for (const InodeKey& key : needs_fsck ? unknown_ : std::set<InodeKey>())
-    if (auto marked = salvage_.leave_to_fsck(key, path_of(tree_, key), Mark::kWithheld); !marked) return marked;
+    if (auto marked = quarantine_writer_.leave_to_fsck(key, path_of(tree_, key), Mark::kWithheld); !marked)
+      return marked;
   return staging_.empty();
 }
 
@@ -112,7 +113,7 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   const auto inode = directories_.open_in_tree(patch.key);
   if (!inode && inode.error().code != ESTALE) {
     if (patch.key <= store::kDotKey || !is_damage(inode.error(), tree_.dot())) return fail(inode.error());
-    if (auto marked = salvage_.leave_to_fsck(patch.key, path_of(tree_, patch.key), Mark::kWithheld); !marked)
+    if (auto marked = quarantine_writer_.leave_to_fsck(patch.key, path_of(tree_, patch.key), Mark::kWithheld); !marked)
       return marked;
   }
   if (!inode || identity_of(patch.key, inode->state) != identity_of(patch.key, patch.state)) {
@@ -124,20 +125,20 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
     return {};
   }
   // A new inode that still lacks names makes the primary search all directories for them.
-  if (directories_.has_remade(patch.key) && inode->state.stat.links < patch.state.stat.links)
+  if (directories_.has_recreated(patch.key) && inode->state.stat.links < patch.state.stat.links)
     unknown_.insert(patch.key);
   else unknown_.erase(patch.key);
-  strike_off(patch, inode->state.stat.size);
+  mark_done(patch, inode->state.stat.size);
   const auto begins_listing = [](const PatchStep& step) {
     return step.kind == PatchStep::Kind::kListingBegin && step.part.number == 0;
   };
   if (std::ranges::any_of(patch.steps, begins_listing))  // before the directory's change is in flight
     quarantine_foreign_entries(tree_, quarantine_, inode->fd.get(), patch.key, /*is_past_first_heal=*/true);
   const CtimeTable::Change noted(tree_.ctimes(), inode->fd.get(), patch.key);
-  if (auto told = salvage_.before_attributes(patch.key, *inode, patch.state); !told) return told;
+  if (auto told = quarantine_writer_.before_attributes(patch.key, *inode, patch.state); !told) return told;
   if (journal_.has_failed_sync() || quarantine_.mark_of(patch.key) != Mark::kNone)
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
-  FilePatcher file(tree_, recorder_, salvage_, patch.key, *inode, buffer_);
+  FilePatcher file(tree_, recorder_, quarantine_writer_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
   if (!patched || patch.key == store::kDotKey) return patched;  // whose attributes are each replica's own
@@ -148,11 +149,11 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
 }
 
 // Updates the list of what is needed.
-void PatchApplier::strike_off(const Patch& patch, uint64_t present_size) {
+void PatchApplier::mark_done(const Patch& patch, uint64_t present_size) {
   const uint64_t size = patch.state.stat.size;
   // The range is open, so that one answer catches up with a file that keeps growing.
   if (size > present_size) recorder_.needed().add({Region::Kind::kData, patch.key, {}, {}, present_size, Item::kToEnd});
-  recorder_.needed().strike_off(patch.key, [&](InodeWork& needed) {
+  recorder_.needed().mark_done(patch.key, [&](InodeWork& needed) {
     for (const PatchStep& step : patch.steps) {
       if (step.is_about_bytes()) needed.bytes.remove(step.begin, step.end);
       if (!step.name.empty()) needed.names.erase(step.name);

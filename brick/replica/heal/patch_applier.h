@@ -16,7 +16,7 @@ class PatchApplier {
  public:
   PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, const Id& source, size_t work_max);
   Result<void> open() {
-    return salvage_.open().and_then([&] { return staging_.open(); });
+    return quarantine_writer_.open().and_then([&] { return staging_.open(); });
   }
 
   // One for each of the primary's requests.
@@ -24,21 +24,21 @@ class PatchApplier {
   Result<HealReport> collect();
   HealReport retry();
   // Reports those that have a name here.
-  Result<HealReport> seek_lost(std::span<const InodeKey> keys);
+  Result<HealReport> find_lost(std::span<const InodeKey> keys);
   Result<void> finish();
   // After finish(). It writes a file for each dispute, so the primary must not wait for it.
-  Result<void> close_disputes() { return salvage_.finish(); }
+  Result<void> close_repaired_entries() { return quarantine_writer_.finish(); }
 
   // The first inode for which something was postponed; kEndOfKeys: none.
   InodeKey first_postponed() const { return postponed_.first_key(); }
   // After an error: the path at which it has happened.
   std::string failed_path() const;
-  const std::optional<std::string>& left_without_room() const { return salvage_.left_without_room(); }
+  const std::optional<std::string>& path_without_space() const { return quarantine_writer_.path_without_space(); }
 
  private:
   Result<void> apply(const Patch& patch, HealReport& report);
   Result<void> skip(const InodeKey& key, bool has_changed);
-  void strike_off(const Patch& patch, uint64_t present_size);
+  void mark_done(const Patch& patch, uint64_t present_size);
   Result<void> patch_file(const Patch& patch, FilePatcher& file, HealReport& report);
   Result<void> patch_directory(const Patch& patch, int dir);
   Result<void> patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged);
@@ -50,7 +50,7 @@ class PatchApplier {
   Quarantine& quarantine_;
   SecondaryReserve reserve_;
   HealRecorder recorder_;
-  Salvage salvage_;
+  QuarantineWriter quarantine_writer_;
   Staging staging_;
   DirectoryPatcher directories_;
   std::vector<std::byte> buffer_;

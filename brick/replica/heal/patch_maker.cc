@@ -27,7 +27,7 @@ PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, So
       buffer_(kHealChunkBytes) {}
 
 Result<void> PatchMaker::describe(const InodeWork& work) {
-  return blame(work.key, describe_inode(work)).and_then([&] { return follow_answers(); });
+  return note_failed_inode(work.key, describe_inode(work)).and_then([&] { return follow_answers(); });
 }
 
 Result<void> PatchMaker::describe_all_directories() {
@@ -46,7 +46,7 @@ Result<void> PatchMaker::settle() {
   }
 }
 
-Result<PatchMaker::Nameless> PatchMaker::judge_nameless() {
+Result<PatchMaker::Nameless> PatchMaker::resolve_nameless() {
   Nameless count;
   const std::vector<InodeKey> nameless = pipeline_.take_nameless();
   if (const auto whole = nameless.empty() ? Result<void>() : damage_.check_index(); !whole) return fail(whole.error());
@@ -54,21 +54,21 @@ Result<PatchMaker::Nameless> PatchMaker::judge_nameless() {
     const auto inode = open_linked(tree_, key);
     ++(inode ? count.alive : count.gone);
     if (inode) continue;
-    const auto told =
-        blame(key, inode.error().code == ESTALE ? damage_.dismiss_absent(key) : pass_unopened(key, inode.error()));
+    const auto told = note_failed_inode(key, inode.error().code == ESTALE ? damage_.handle_absent_nameless(key)
+                                                                          : handle_open_error(key, inode.error()));
     if (!told) return fail(told.error());
   }
   return count;
 }
 
-Result<void> PatchMaker::pass_unopened(const InodeKey& key, Error error) {
-  return error.code == ESTALE ? damage_.pass_absent(key) : damage_.skip({Item::Kind::kAttributes, key}, error);
+Result<void> PatchMaker::handle_open_error(const InodeKey& key, Error error) {
+  return error.code == ESTALE ? damage_.handle_absent(key) : damage_.skip({Item::Kind::kAttributes, key}, error);
 }
 
 Result<void> PatchMaker::describe_inode(const InodeWork& work) {
   const auto inode = damage_.is_withheld(work.key) ? fail(EIO) : open_linked(tree_, work.key);
-  if (!inode) return pass_unopened(work.key, inode.error());
-  const auto copying = damage_.vouch(work.key, inode->fd.get());
+  if (!inode) return handle_open_error(work.key, inode.error());
+  const auto copying = damage_.verify_before_use(work.key, inode->fd.get());
   if (!copying || *copying == SourceDamage::Copying::kSkipped) return copying.map([](auto) {});
   if (journal_.has_failed_sync())
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
@@ -81,8 +81,8 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
   }
   if (auto selected = pipeline_.select(subject); !selected) return selected;
   if (!S_ISDIR(inode->state.stat.mode)) {
-    const bool is_sound = *copying == SourceDamage::Copying::kAsUsual && !damage_.is_marked(work.key);
-    return is_sound && deferral_.take(work, *inode) ? Result<void>() : describe_file(subject, *inode, work);
+    const bool is_intact = *copying == SourceDamage::Copying::kAsUsual && !damage_.is_marked(work.key);
+    return is_intact && deferral_.take(work, *inode) ? Result<void>() : describe_file(subject, *inode, work);
   }
   // An entry without a key may stand where the target has the file. In a full heal it may be older than the set.
   const bool gives_keys = *copying == SourceDamage::Copying::kAsUsual || progress_.is_full;
@@ -112,7 +112,8 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
 }
 
 Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name, MissingKey missing) {
-  auto inode = identify_entry(tree_, fd, name, tree_.has_appeared(fd, dir->key, name) ? MissingKey::kLeave : missing);
+  auto inode =
+      identify_entry(tree_, fd, name, tree_.was_created_out_of_band(fd, dir->key, name) ? MissingKey::kLeave : missing);
   if (!inode && damage_.is_skippable(inode.error())) return describe_unreadable_entry(dir, name, inode.error());
   if (!inode && failed_.is_none()) failed_name_ = name;
   if (!inode) return fail(inode.error());
@@ -126,8 +127,8 @@ Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* 
     const Item entry{Item::Kind::kEntry, dir->key};
     if (auto covered = journal_.cover({&entry, 1}); !covered) return covered;
   }
-  const bool is_doubtful = damage_.is_withheld(inode->key) && (link_features_ & kLinkDisputes);
-  const auto kind = is_doubtful ? PatchStep::Kind::kDoubtfulEntry : PatchStep::Kind::kEntry;
+  const bool is_damaged = damage_.is_withheld(inode->key) && (link_features_ & kLinkRepair);
+  const auto kind = is_damaged ? PatchStep::Kind::kDamagedEntry : PatchStep::Kind::kEntry;
   return pipeline_.add(dir, {.kind = kind, .name = name, .inode = std::move(*inode)});
 }
 
@@ -136,7 +137,7 @@ Result<void> PatchMaker::describe_unreadable_entry(const Subject& dir, const cha
   return damage_.mark({Item::Kind::kEntry, dir->key, name}, error)
       .and_then([&] { return tree_.take_key(); })
       .and_then([&](const InodeKey& key) {
-        return pipeline_.add(dir, {.kind = PatchStep::Kind::kDoubtfulEntry, .name = name, .inode = {key, S_IFREG}});
+        return pipeline_.add(dir, {.kind = PatchStep::Kind::kDamagedEntry, .name = name, .inode = {key, S_IFREG}});
       });
 }
 
@@ -176,9 +177,9 @@ Result<void> PatchMaker::describe_extent(const Subject& file, int fd, const Exte
 
 Result<void> PatchMaker::follow_answers() {
   while (pipeline_.has_answers()) {
-    if (const auto judged = judge_nameless(); !judged) return fail(judged.error());
+    if (const auto counts = resolve_nameless(); !counts) return fail(counts.error());
     if (const auto comparison = pipeline_.take_comparison()) {
-      if (auto sent = blame(comparison->file->key, send_differences(*comparison)); !sent) return sent;
+      if (auto sent = note_failed_inode(comparison->file->key, send_differences(*comparison)); !sent) return sent;
     }
   }
   return {};
@@ -187,7 +188,7 @@ Result<void> PatchMaker::follow_answers() {
 Result<void> PatchMaker::send_differences(const PatchPipeline::Comparison& comparison) {
   const InodeKey& key = comparison.file->key;
   const auto file = open_linked(tree_, key);
-  if (!file) return pass_unopened(key, file.error());
+  if (!file) return handle_open_error(key, file.error());
   for (uint64_t begin = comparison.begin; begin < comparison.end; begin += kHealBlockBytes) {
     const Item range{Item::Kind::kData, key, {}, begin, std::min(comparison.end, begin + kHealBlockBytes)};
     pipeline_.pace();
@@ -216,7 +217,7 @@ std::string PatchMaker::failed_path() const {
   return failed_.is_none() ? "/.voldfs" : path_below(path_of(tree_, failed_), failed_name_);
 }
 
-Result<void> PatchMaker::blame(const InodeKey& key, Result<void> result) {
+Result<void> PatchMaker::note_failed_inode(const InodeKey& key, Result<void> result) {
   if (!result && failed_.is_none()) failed_ = key;
   return result;
 }

@@ -30,7 +30,7 @@ class PatchMaker {
   // Returns when the target has applied all that was described, and all that its answers called for.
   Result<void> settle();
   // Tells the target which of the inodes that it has reported as nameless it may delete.
-  Result<Nameless> judge_nameless();
+  Result<Nameless> resolve_nameless();
 
   // After an error: the path that could not be read.
   std::string failed_path() const;
@@ -39,7 +39,7 @@ class PatchMaker {
   using Subject = std::shared_ptr<const PatchPipeline::Subject>;
 
   Result<void> describe_inode(const InodeWork& work);
-  Result<void> pass_unopened(const InodeKey& key, Error error);
+  Result<void> handle_open_error(const InodeKey& key, Error error);
   Result<void> describe_directory(const Subject& dir, int fd, const InodeWork& work, MissingKey missing);
   Result<void> describe_entry(const Subject& dir, int fd, const char* name, MissingKey missing);
   Result<void> describe_unreadable_entry(const Subject& dir, const char* name, Error error);
@@ -48,7 +48,7 @@ class PatchMaker {
   Result<void> follow_answers();
   Result<void> send_differences(const PatchPipeline::Comparison& comparison);
   Result<std::span<const std::byte>> read(int fd, uint64_t begin, uint64_t end);
-  Result<void> blame(const InodeKey& key, Result<void> result);
+  Result<void> note_failed_inode(const InodeKey& key, Result<void> result);
 
   Tree& tree_;
   Journal& journal_;

@@ -15,7 +15,7 @@ PatchPipeline::PatchPipeline(HealChannel& channel, HealProgress& progress, size_
       pace_(std::move(pace)) {}
 
 Result<void> PatchPipeline::select(const std::shared_ptr<const Subject>& subject) {
-  if (auto room = make_room(); !room || open_.subject == subject) return room;
+  if (auto room = send_batch_if_full(); !room || open_.subject == subject) return room;
   open_.subject = subject;
   append({.kind = PatchStep::Kind::kInode, .data = subject->state, .inode = {subject->key}});
   return {};
@@ -33,11 +33,11 @@ Result<void> PatchPipeline::add(const std::shared_ptr<const Subject>& subject, c
 }
 
 Result<void> PatchPipeline::add(PatchStep::Kind kind, const InodeKey& key) {
-  return make_room().map([&] { append({.kind = kind, .inode = {key}}); });
+  return send_batch_if_full().map([&] { append({.kind = kind, .inode = {key}}); });
 }
 
-Result<void> PatchPipeline::add_explanation(const Region& region) {
-  return make_room().map([&] { append({.kind = PatchStep::Kind::kExplained, .region = region}); });
+Result<void> PatchPipeline::add_logged_change(const Region& region) {
+  return send_batch_if_full().map([&] { append({.kind = PatchStep::Kind::kLoggedChange, .region = region}); });
 }
 
 Result<void> PatchPipeline::drain() {
@@ -59,10 +59,10 @@ std::optional<PatchPipeline::Comparison> PatchPipeline::take_comparison() {
 void PatchPipeline::append(const PatchStep& step) {
   step.encode(encoded_);
   ++open_.steps;
-  if (step.kind != PatchStep::Kind::kExplained) ++cost_;
+  if (step.kind != PatchStep::Kind::kLoggedChange) ++cost_;
 }
 
-Result<void> PatchPipeline::make_room() {
+Result<void> PatchPipeline::send_batch_if_full() {
   pace_();
   const bool is_full =
       open_.steps >= batch_steps_ || encoded_.size() >= kHealBatchBytes || open_.hashed_bytes >= kHealBatchHashedBytes;

@@ -36,7 +36,7 @@ class PatchPipeline {
   Result<void> add(const std::shared_ptr<const Subject>& subject, const PatchStep& step);
   // For a step that has only a key.
   Result<void> add(PatchStep::Kind kind, const InodeKey& key);
-  Result<void> add_explanation(const Region& region);
+  Result<void> add_logged_change(const Region& region);
   // Waits until the target has applied all steps.
   Result<void> drain();
   // Any other request, after all steps. Returns HealReport::has_more.
@@ -61,7 +61,7 @@ class PatchPipeline {
   };
 
   void append(const PatchStep& step);
-  Result<void> make_room();
+  Result<void> send_batch_if_full();
   Result<void> send_batch();
   Result<void> await_batch();
   Result<bool> receive_report(std::vector<Comparison> asked);

@@ -172,19 +172,19 @@ Result<void> Quarantine::discard(const std::string& id, bool also_open) {
 }
 
 Result<void> Quarantine::close_entries(const std::function<bool(const QuarantineEntry&)>& is_settled) {
-  std::vector<QuarantineEntry> disputes;
+  std::vector<QuarantineEntry> unrepaired;
   {
     const MutexLock lock(mutex_);
     for (const auto& [inode, id] : std::multimap(open_)) {
       QuarantineEntry entry = entries_.at(id);
       if (!is_settled(entry)) continue;
       entry.is_open = false;
-      if (entry.is_disputed) disputes.push_back(std::move(entry));
+      if (entry.is_disputed) unrepaired.push_back(std::move(entry));
       else remember(entry);  // on the disk it counts as closed anyway
     }
   }
   Result<void> closed;
-  for (QuarantineEntry& entry : disputes)
+  for (QuarantineEntry& entry : unrepaired)
     if (auto saved = save(entry); !saved) closed = saved;
   return closed;
 }
@@ -219,7 +219,7 @@ void Quarantine::note_dropped(const std::string& path) {
 void Quarantine::trim() {
   if (summary().unexplained.entries == 0) return;
   for (const QuarantineEntry& entry : list(std::string(kUnexplainedPrefix), kTrimmedAtOnceMax)) {
-    if (has_room(false, summary().unexplained)) return;  // Half of the room is left to the next heal.
+    if (has_space(false, summary().unexplained)) return;  // Half of the room is left to the next heal.
     if (entry.reason.is_dropped || entry.is_open) continue;
     note_dropped(entry.path);
     const auto discarded = discard(entry.id);
@@ -247,21 +247,21 @@ std::optional<QuarantineEntry> Quarantine::find_open(const InodeKey& inode,
   return found;
 }
 
-std::vector<QuarantineEntry> Quarantine::open_disputes() const {
+std::vector<QuarantineEntry> Quarantine::unrepaired_entries() const {
   const MutexLock lock(mutex_);
-  std::vector<QuarantineEntry> disputes;
+  std::vector<QuarantineEntry> unrepaired;
   for (const auto& [inode, id] : open_)
-    if (id.starts_with(kDisputedPrefix)) disputes.push_back(entries_.at(id));
-  return disputes;
+    if (id.starts_with(kDisputedPrefix)) unrepaired.push_back(entries_.at(id));
+  return unrepaired;
 }
 
 Mark Quarantine::mark_of(const InodeKey& inode) const {
-  const auto entry = has_open_dispute() ? find_open(inode) : std::nullopt;
+  const auto entry = has_unrepaired() ? find_open(inode) : std::nullopt;
   return entry && entry->is_disputed ? entry->mark : Mark::kNone;
 }
 
 bool Quarantine::needs_fsck(const InodeKey& inode) const {
-  const auto entry = has_open_dispute() ? find_open(inode) : std::nullopt;
+  const auto entry = has_unrepaired() ? find_open(inode) : std::nullopt;
   return entry && entry->needs_fsck;
 }
 
@@ -298,7 +298,7 @@ bool Quarantine::is_disk_short() const {
          disk.f_favail < disk.f_files / 100 * kUnexplainedFreePercentMin;
 }
 
-bool Quarantine::has_room(bool is_disputed, Usage more, uint64_t own_bytes) const {
+bool Quarantine::has_space(bool is_disputed, Usage more, uint64_t own_bytes) const {
   MutexLock lock(mutex_);
   const Usage now = is_disputed ? disputed_ : unexplained_;
   lock.unlock();

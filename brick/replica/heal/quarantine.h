@@ -63,8 +63,8 @@ struct QuarantineEntry {
   bool may_be_last_copy() const { return is_disputed && content != Content::kNone && reason.may_be_last_copy; }
 };
 
-// `.voldfs/quarantine/` (docs/reference/disk-format.md): its entries, and the bounds on them. Salvage fills it.
-// Any thread.
+// `.voldfs/quarantine/` (docs/reference/disk-format.md): its entries, and the bounds on them. QuarantineWriter fills
+// it. Any thread.
 class Quarantine {
  public:
   struct Usage {
@@ -102,8 +102,8 @@ class Quarantine {
   // An open entry about the inode itself, or about that name in it, or without `name` about either. A disputed one
   // wins.
   std::optional<QuarantineEntry> find_open(const InodeKey& inode, const std::optional<std::string>& name = "") const;
-  bool has_open_dispute() const { return unrepaired_.load() != 0; }
-  std::vector<QuarantineEntry> open_disputes() const;
+  bool has_unrepaired() const { return unrepaired_.load() != 0; }
+  std::vector<QuarantineEntry> unrepaired_entries() const;
   // Both take no lock while no dispute is open.
   Mark mark_of(const InodeKey& inode) const;
   bool needs_fsck(const InodeKey& inode) const;
@@ -112,7 +112,7 @@ class Quarantine {
   Result<void> raise(QuarantineEntry wanted);
   void raise_or_log(QuarantineEntry wanted);
   // Whether the bounds allow so much more. A first disputed file, which has `own_bytes` already, may have any size.
-  bool has_room(bool is_disputed, Usage more, uint64_t own_bytes = 0) const;
+  bool has_space(bool is_disputed, Usage more, uint64_t own_bytes = 0) const;
   // Up to `count` entries with ids after `after`: the disputed ones first, and the oldest first.
   std::vector<QuarantineEntry> list(const std::string& after, size_t count) const;
   Summary summary() const;  // never waits for the disk

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 #include "brick/replica/tree/ctime_table.h"
 
 namespace voldfs::replica {
@@ -18,22 +18,22 @@ void SourceDamage::note_of_target(const Region& region) {
   if (is_mark(region) && marked_at_target_.size() < kLostInodesMax) marked_at_target_.insert(region.inode);
 }
 
-Result<SourceDamage::Copying> SourceDamage::vouch(const InodeKey& key, int fd) {
-  if (tree_.ctimes().doubt_of(fd, key) <= Doubt::kUnconfirmed) return Copying::kAsUsual;
-  const auto stands = host_.vouch(fd, key);
+Result<SourceDamage::Copying> SourceDamage::verify_before_use(const InodeKey& key, int fd) {
+  if (tree_.ctimes().unverified_level(fd, key) <= UnverifiedLevel::kUnconfirmed) return Copying::kAsUsual;
+  const auto stands = host_.verify_before_use(fd, key);
   if (!stands && quarantine_.mark_of(key) == Mark::kNone) return fail(stands.error());
   if (stands == true) return Copying::kAsUsual;
-  has_touched_directory_ |= S_ISDIR(read_stat(fd).value_or(InodeStat{}).mode);
+  has_out_of_band_directory_ |= S_ISDIR(read_stat(fd).value_or(InodeStat{}).mode);
   // The target has all that clients have done to it, and will be compared with it once it is in sync.
   if (may_skip_ && !changed_.contains(key) && (!stands || !marked_at_target_.contains(key)))
-    return tell_skipped(key).map([] { return Copying::kSkipped; });
+    return send_skipped(key).map([] { return Copying::kSkipped; });
   if (!stands) return channel_.abort("Another program has changed the primary's copy, which has to be repaired first.");
-  const auto told = may_doubt_ ? pipeline_.add(PatchStep::Kind::kTouched, key) : Result<void>();
-  return told.map([] { return Copying::kInDoubt; });
+  const auto told = may_report_out_of_band_ ? pipeline_.add(PatchStep::Kind::kOutOfBand, key) : Result<void>();
+  return told.map([] { return Copying::kUnverified; });
 }
 
 Result<void> SourceDamage::check_index() {
-  if (!tree_.erasure().finds_erased()) return {};
+  if (!tree_.metadata_watch().check_erased()) return {};
   return channel_.abort("Files of the primary's .voldfs were removed or replaced.");
 }
 
@@ -42,45 +42,46 @@ bool SourceDamage::is_skippable(Error error) const { return may_skip_ && tree_.i
 Result<void> SourceDamage::mark(const Item& item, Error error) {
   if (!is_skippable(error)) return fail(error);
   mark_unreadable(tree_, quarantine_, item);
-  return host_.give_way(item) ? channel_.abort("The primary has met damage, and hands over.") : Result<void>();
+  return host_.hand_over_for_damage(item) ? channel_.abort("The primary has met damage, and hands over.")
+                                          : Result<void>();
 }
 
 Result<void> SourceDamage::skip(const Item& item, Error error) {
   // These two cannot be withheld.
   return mark(item, error).and_then([&] {
-    return item.inode <= store::kDotKey ? fail(error) : tell_skipped(item.inode);
+    return item.inode <= store::kDotKey ? fail(error) : send_skipped(item.inode);
   });
 }
 
-Result<void> SourceDamage::tell_skipped(const InodeKey& key) {
+Result<void> SourceDamage::send_skipped(const InodeKey& key) {
   return pipeline_.add(changed_.contains(key) ? PatchStep::Kind::kSkippedChanged : PatchStep::Kind::kSkipped, key);
 }
 
 // The target loses a removed inode together with its last name. It would keep a lost one, with outdated content.
-Result<void> SourceDamage::pass_absent(const InodeKey& key) {
+Result<void> SourceDamage::handle_absent(const InodeKey& key) {
   if (!may_skip_) return {};
   return tree_.is_lost_or_unlinked(key).map([&](bool is_lost) {
     if (is_lost && lost_.size() < kLostInodesMax) lost_.insert(key);
   });
 }
 
-Result<void> SourceDamage::dismiss_absent(const InodeKey& key) {
+Result<void> SourceDamage::handle_absent_nameless(const InodeKey& key) {
   // A client may have removed a damaged inode, but cannot reach a withheld one.
   const bool is_damaged = quarantine_.mark_of(key) == Mark::kDamaged && tree_.is_indexed(key) != false;
-  if (may_skip_ && (is_damaged || is_withheld(key))) return tell_skipped(key);
+  if (may_skip_ && (is_damaged || is_withheld(key))) return send_skipped(key);
   const auto is_lost = may_skip_ ? tree_.is_lost_or_unlinked(key) : false;
   if (!is_lost) return fail(is_lost.error());
-  if (*is_lost && (!may_have_crashed_ || has_touched_directory_))
-    return tell_skipped(key).and_then([&] { return pass_absent(key); });
+  if (*is_lost && (!may_have_crashed_ || has_out_of_band_directory_))
+    return send_skipped(key).and_then([&] { return handle_absent(key); });
   return pipeline_.add(*is_lost ? PatchStep::Kind::kLost : PatchStep::Kind::kGone, key);
 }
 
-Result<bool> SourceDamage::seek_lost() {
+Result<bool> SourceDamage::find_lost() {
   const std::set<InodeKey> lost = std::exchange(lost_, {});
   for (auto next = lost.begin(); next != lost.end();) {
     VarintWriter request;
     for (size_t count = 0; count < kReportEntriesMax && next != lost.end(); ++count) request.key(*next++);
-    if (auto asked = pipeline_.ask(HealMessage::kSeekLost, request); !asked) return asked;
+    if (auto asked = pipeline_.ask(HealMessage::kFindLost, request); !asked) return asked;
     for (const InodeKey& key : pipeline_.take_nameless())
       if (lost.contains(key)) lost_.insert(key);
   }

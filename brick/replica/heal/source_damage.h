@@ -13,9 +13,9 @@ namespace voldfs::replica {
 // its copies alone (docs/design/damage.md). One thread.
 class SourceDamage {
  public:
-  enum class Copying : uint8_t { kAsUsual, kInDoubt, kSkipped };
+  enum class Copying : uint8_t { kAsUsual, kUnverified, kSkipped };
 
-  // Without kLinkDisputes, damage ends the heal.
+  // Without kLinkRepair, damage ends the heal.
   SourceDamage(const Tree& tree, Quarantine& quarantine, HealHost& host, HealChannel& channel, PatchPipeline& pipeline,
                uint64_t link_features)
       : tree_(tree),
@@ -23,8 +23,8 @@ class SourceDamage {
         host_(host),
         channel_(channel),
         pipeline_(pipeline),
-        may_skip_((link_features & kLinkDisputes) != 0),
-        may_doubt_((link_features & kLinkDoubts) != 0) {}
+        may_skip_((link_features & kLinkRepair) != 0),
+        may_report_out_of_band_((link_features & kLinkOutOfBand) != 0) {}
 
   // The primary's log names the region, or the target has asked for it.
   void note_changed(const Region& region);
@@ -36,7 +36,7 @@ class SourceDamage {
   }
 
   // Call before an inode is described. It tells the target of one that is touched, and has no copy to be compared with.
-  Result<Copying> vouch(const InodeKey& key, int fd);
+  Result<Copying> verify_before_use(const InodeKey& key, int fd);
   // Call before the index is taken as proof that updates have removed inodes.
   Result<void> check_index();
 
@@ -49,29 +49,29 @@ class SourceDamage {
   Result<void> skip(const Item& item, Error error);
 
   // For an inode that the primary cannot find, and was to describe.
-  Result<void> pass_absent(const InodeKey& key);
+  Result<void> handle_absent(const InodeKey& key);
   // For one that the target has left without a name.
-  Result<void> dismiss_absent(const InodeKey& key);
+  Result<void> handle_absent_nameless(const InodeKey& key);
   // Call after a round. Forgets the lost inodes that the target lacks too. False: there were too many to remember.
-  Result<bool> seek_lost();
+  Result<bool> find_lost();
   // Call after a frozen round, which has removed the names of all inodes whose removal a crash has cut. The rest is
   // damage.
   Result<void> skip_lost();
 
  private:
-  Result<void> tell_skipped(const InodeKey& key);
+  Result<void> send_skipped(const InodeKey& key);
 
   const Tree& tree_;
   Quarantine& quarantine_;
   HealHost& host_;
   HealChannel& channel_;
   PatchPipeline& pipeline_;
-  const bool may_skip_, may_doubt_;
-  RangeSet<InodeKey> changed_;           // beyond kLostInodesMax ranges, they are widened
-  bool may_have_crashed_ = false;        // since the position that both have in common
-  bool has_touched_directory_ = false;   // so a crash is not the only explanation of a lost inode
-  std::set<InodeKey> marked_at_target_;  // at most kLostInodesMax
-  std::set<InodeKey> lost_;              // at most kLostInodesMax
+  const bool may_skip_, may_report_out_of_band_;
+  RangeSet<InodeKey> changed_;              // beyond kLostInodesMax ranges, they are widened
+  bool may_have_crashed_ = false;           // since the position that both have in common
+  bool has_out_of_band_directory_ = false;  // so a crash is not the only explanation of a lost inode
+  std::set<InodeKey> marked_at_target_;     // at most kLostInodesMax
+  std::set<InodeKey> lost_;                 // at most kLostInodesMax
 };
 
 }  // namespace voldfs::replica

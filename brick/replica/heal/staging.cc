@@ -49,8 +49,9 @@ Result<void> Staging::replace_if_large() {
 
 Result<void> Staging::put(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key) {
   const auto of_dir = dir_key.is_none() ? lost_names_.end() : lost_names_.find(staged_name(dir_key));
-  return put(salvage_.judge(dir_key, dir, name, key, of_dir == lost_names_.end() ? nullptr : &of_dir->second), dir,
-             name, key);
+  return put(quarantine_writer_.classify_lost_name(dir_key, dir, name, key,
+                                                   of_dir == lost_names_.end() ? nullptr : &of_dir->second),
+             dir, name, key);
 }
 
 Result<void> Staging::put(const LostName& lost, int dir, const char* name, const InodeKey& key) {
@@ -63,7 +64,7 @@ Result<void> Staging::put(const LostName& lost, int dir, const char* name, const
     return names_.unlink(inode.get(), dir, name, 0);
   }
   if (!is_directory && key.is_none()) return remove(lost, dir, name, key);
-  if (auto noted = salvage_.before_staging(lost, key); !noted) return noted;
+  if (auto noted = quarantine_writer_.before_staging(lost, key); !noted) return noted;
   const std::string staged = staged_name(key);
   const auto moved = move_in(inode.get(), dir, name, key, staged);
   if (moved && lost_names_.size() < kLostNamesMax) lost_names_[staged] = lost;
@@ -94,22 +95,22 @@ Result<bool> Staging::take(const InodeKey& key, int inode, int dir, const char* 
 
 Result<void> Staging::release(const InodeKey& key) {
   lost_names_.erase(staged_name(key));
-  return salvage_.withdraw(key);
+  return quarantine_writer_.withdraw(key);
 }
 
 Result<void> Staging::discard(const InodeKey& key, bool is_lost) {
   return remove_staged(staged_name(key), key, is_lost);
 }
 
-Result<void> Staging::spare(const InodeKey& key) {
+Result<void> Staging::preserve(const InodeKey& key) {
   const std::string staged = staged_name(key);
   const auto found = key_or_none(tree_, folder_.get(), staged.c_str());
   if (!found || *found != key) return found.map([](const InodeKey&) {});
   const auto known = lost_names_.find(staged);
-  LostName lost = known != lost_names_.end() ? known->second : salvage_.recall(key);
+  LostName lost = known != lost_names_.end() ? known->second : quarantine_writer_.find_lost_name(key);
   if (const auto is_named = give_name_back(key, lost); !is_named || *is_named) return is_named.map([](bool) {});
   lost_names_.erase(staged);
-  lost.cause = LostName::Cause::kDispute;
+  lost.cause = LostName::Cause::kDamage;
   lost.reason = as_last_copy("The primary has lost this file, and its name is gone or taken.");
   return remove(lost, folder_.get(), staged.c_str(), key);
 }
@@ -136,7 +137,8 @@ Result<void> Staging::empty() {
     for (const InodeKey& key : *keys) {
       const auto known = lost_names_.find(staged_name(key));
       const bool is_removed = known != lost_names_.end() && known->second.cause == LostName::Cause::kUpdate;
-      if (auto done = is_removed && !salvage_.doubts_a_directory() ? discard(key, true) : spare(key); !done)
+      if (auto done = is_removed && !quarantine_writer_.has_untrusted_directory() ? discard(key, true) : preserve(key);
+          !done)
         return done;
     }
   }
@@ -167,7 +169,7 @@ Result<std::vector<InodeKey>> Staging::list() {
 
 Result<void> Staging::remove_staged(const std::string& staged, const InodeKey& key, bool is_lost) {
   const auto known = lost_names_.extract(staged);
-  LostName lost = known ? known.mapped() : salvage_.recall(key);
+  LostName lost = known ? known.mapped() : quarantine_writer_.find_lost_name(key);
   if (is_lost && lost.cause == LostName::Cause::kUpdate) lost.cause = LostName::Cause::kUnknown;
   return remove(lost, folder_.get(), staged.c_str(), key);
 }
@@ -179,9 +181,9 @@ Result<void> Staging::remove(const LostName& lost, int dir, const char* name, co
   const bool is_directory = S_ISDIR(status.st_mode);
   if (is_directory) {
     if (auto emptied = put_entries(lost, inode.get(), key); !emptied) return emptied;
-    if (auto withdrawn = salvage_.withdraw(key); !withdrawn) return withdrawn;
+    if (auto withdrawn = quarantine_writer_.withdraw(key); !withdrawn) return withdrawn;
   } else if (status.st_nlink == 1) {
-    const auto kept = salvage_.keep_inode(lost, inode.get(), key, [&](int to_dir, const char* to) {
+    const auto kept = quarantine_writer_.keep_inode(lost, inode.get(), key, [&](int to_dir, const char* to) {
       return names_.rename(inode.get(), dir, name, to_dir, to);
     });
     if (!kept || *kept) return kept.map([](bool) {});
@@ -196,7 +198,7 @@ Result<void> Staging::put_entries(const LostName& lost, int dir, const InodeKey&
   }
   return each_tree_name(dir, key, {}, [&](const char* name) {
     return key_or_none(tree_, dir, name).and_then([&](const InodeKey& child) {
-      return put(salvage_.judge(key, dir, name, child, &lost), dir, name, child);
+      return put(quarantine_writer_.classify_lost_name(key, dir, name, child, &lost), dir, name, child);
     });
   });
 }

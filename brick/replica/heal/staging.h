@@ -7,7 +7,7 @@
 
 #include "brick/replica/heal/heal_recorder.h"
 #include "brick/replica/heal/name_changer.h"
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 
 namespace voldfs::replica {
 
@@ -15,8 +15,8 @@ namespace voldfs::replica {
 // until they get another name or the primary is known to lack them. So a rename copies nothing. One thread.
 class Staging {
  public:
-  Staging(Tree& tree, HealRecorder& recorder, Salvage& salvage)
-      : tree_(tree), recorder_(recorder), salvage_(salvage), names_(tree, recorder) {}
+  Staging(Tree& tree, HealRecorder& recorder, QuarantineWriter& quarantine_writer)
+      : tree_(tree), recorder_(recorder), quarantine_writer_(quarantine_writer), names_(tree, recorder) {}
   Result<void> open();
 
   // Removes an entry, which the caller has logged. An inode without a key does not wait.
@@ -33,7 +33,7 @@ class Staging {
   // At the end of a heal: the primary has the inodes that are still here, and no name for them.
   Result<void> empty();
   // The primary has lost the inode by damage. If it is here, it gets its name back, or else becomes a disputed copy.
-  Result<void> spare(const InodeKey& key);
+  Result<void> preserve(const InodeKey& key);
 
   // Both give at most kReportEntriesMax keys. list() also deletes what has no key.
   std::vector<InodeKey> take_recent() { return std::exchange(recent_, {}); }
@@ -51,7 +51,7 @@ class Staging {
 
   Tree& tree_;
   HealRecorder& recorder_;
-  Salvage& salvage_;
+  QuarantineWriter& quarantine_writer_;
   NameChanger names_;
   unique_fd folder_;
   std::vector<InodeKey> recent_;

@@ -86,12 +86,12 @@ std::vector<Region> WorkList::take_regions(size_t count) {
   return regions;
 }
 
-void WorkList::strike_off(const InodeKey& key, const std::function<void(InodeWork&)>& strike) {
+void WorkList::mark_done(const InodeKey& key, const std::function<void(InodeWork&)>& remove_done) {
   const auto entry = inodes_.find(key);
   if (entry == inodes_.end()) return;
   InodeWork& work = entry->second;
   inodes_size_ -= work.size();
-  strike(work);
+  remove_done(work);
   if (work.size() == 1 && !work.has_all_entries) inodes_.erase(entry);
   else inodes_size_ += work.size();
 }

@@ -36,8 +36,8 @@ class WorkList {
   Result<std::optional<InodeWork>> take(const Tree& tree, const InodeKey& limit);
   // Removes about `count` regions.
   std::vector<Region> take_regions(size_t count);
-  // Lets `strike` remove what is done of an inode's work. The attributes count as done.
-  void strike_off(const InodeKey& key, const std::function<void(InodeWork&)>& strike);
+  // Lets `remove_done` remove what is done of an inode's work. The attributes count as done.
+  void mark_done(const InodeKey& key, const std::function<void(InodeWork&)>& remove_done);
   // Joins the ranges of bytes that are at most `gap` apart, if that shortens the list by a third. False: it would not.
   bool close_gaps(uint64_t gap);
 

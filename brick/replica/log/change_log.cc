@@ -189,9 +189,9 @@ void ChangeLog::add_segment() {
   for (const uint64_t slot : layout_.slots) is_used[slot] = true;
   uint64_t slot = 0;
   while (is_used[slot]) ++slot;
-  const bool has_room = slot < kSegmentsMin || (slot < layout_.segments_max &&
-                                                allocate_segments(file_.get(), layout_.segment_blocks, slot, 1));
-  if (!has_room) slot = drop_first_segment();
+  const bool has_space = slot < kSegmentsMin || (slot < layout_.segments_max &&
+                                                 allocate_segments(file_.get(), layout_.segment_blocks, slot, 1));
+  if (!has_space) slot = drop_first_segment();
   layout_.slots.push_back(slot);
 }
 

@@ -66,7 +66,7 @@ Result<std::unique_ptr<DirtyLog>> DirtyLog::open(int folder, uint64_t slots, con
 }
 
 DirtyLog::DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new)
-    : file_(std::move(file)), slots_(slots), first_new_(first_new), sightings_(kDirtySightings) {}
+    : file_(std::move(file)), slots_(slots), first_new_(first_new), change_counters_(kDirtyChangeCounters) {}
 
 Result<void> DirtyLog::load() {
   const MutexLock lock(mutex_);
@@ -258,7 +258,7 @@ uint8_t DirtyLog::level_for_data(const DirtyCell& cell) const {
 void DirtyLog::count_change(const DirtyCell& cell, std::string_view name, Record& record) {
   const std::array words{static_cast<uint64_t>(cell.kind), cell.inode.term, cell.inode.serial, cell.index, epoch_};
   const uint64_t tag = XXH3_64bits(words.data(), sizeof words);
-  Sighting& seen = sightings_[tag % sightings_.size()];
+  ChangeCounter& seen = change_counters_[tag % change_counters_.size()];
   if (seen.tag != tag) seen = {.tag = tag};
   const uint32_t hash = name.empty() ? seen.name : XXH32(name.data(), name.size(), 0) | 1U;
   const uint32_t last = std::exchange(seen.name, hash);

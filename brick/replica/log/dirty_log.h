@@ -44,7 +44,7 @@ class DirtyLog {
     bool is_synced = false;
     uint64_t changes = 0;  // in that epoch, as count_change() counts them
   };
-  struct Sighting {
+  struct ChangeCounter {
     uint64_t tag = 0;   // of a narrowest cell and an epoch
     uint32_t name = 0;  // a hash of the last one that was counted
     uint8_t changes = 0;
@@ -73,7 +73,7 @@ class DirtyLog {
   InodeKey first_new_ GUARDED_BY(mutex_);
   uint64_t epoch_ GUARDED_BY(mutex_) = 1;
   std::map<DirtyCell, Record> records_ GUARDED_BY(mutex_);
-  std::vector<Sighting> sightings_ GUARDED_BY(mutex_);
+  std::vector<ChangeCounter> change_counters_ GUARDED_BY(mutex_);
   std::vector<uint64_t> free_slots_ GUARDED_BY(mutex_);
   std::map<uint64_t, DirtyCell> unwritten_ GUARDED_BY(mutex_);  // by slot
 };

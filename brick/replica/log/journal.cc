@@ -130,16 +130,16 @@ Result<void> Journal::note_start() {
 // The tree differs from that of any position since the checkpoint only in the uncertain regions.
 Result<void> Journal::recover_in_flight() {
   InFlight& in_flight = tree_.in_flight();
-  const auto remains = in_flight.open(tree_.folder());
-  if (!remains) return fail(remains.error());
+  const auto leftovers = in_flight.open(tree_.folder());
+  if (!leftovers) return fail(leftovers.error());
   const JournalHeader& header = file_->header();
   if (!header.is_closed && header.boot == host_boot_ && header.watched_from) {
-    if (auto finished = finish_cut_changes(tree_, remains->inodes); !finished) return finished;
-    const auto is_touched = has_touched_inode(tree_, uncertain_regions());
-    if (!is_touched) return fail(is_touched.error());
+    if (auto finished = finish_cut_changes(tree_, leftovers->inodes); !finished) return finished;
+    const auto is_modified_out_of_band = has_out_of_band_inode(tree_, uncertain_regions());
+    if (!is_modified_out_of_band) return fail(is_modified_out_of_band.error());
     const MutexLock lock(mutex_);
-    is_touched_ = *is_touched;
-    if (remains->position > history_.newest()) history_.add(remains->position);
+    is_modified_out_of_band_ = *is_modified_out_of_band;
+    if (leftovers->position > history_.newest()) history_.add(leftovers->position);
   }
   in_flight.set_position(state().position);
   in_flight.clear();
@@ -148,12 +148,12 @@ Result<void> Journal::recover_in_flight() {
 
 TreeState Journal::state() const {
   const MutexLock lock(mutex_);
-  return {condition_, is_provisional() ? *provisional_position_ : history_.newest(), is_touched_};
+  return {condition_, is_provisional() ? *provisional_position_ : history_.newest(), is_modified_out_of_band_};
 }
 
 TreeState Journal::lasting_state() const {
   const MutexLock lock(mutex_);
-  return {is_provisional() ? Condition::kInexact : condition_, history_.newest(), is_touched_};
+  return {is_provisional() ? Condition::kInexact : condition_, history_.newest(), is_modified_out_of_band_};
 }
 
 void Journal::end_provisional() {
@@ -350,7 +350,7 @@ void Journal::become_exact(const Position& position, bool is_healed) {
   condition_ = Condition::kExact;
   provisional_position_.reset();
   dirty_at_power_cut_.reset();
-  is_touched_ = false;
+  is_modified_out_of_band_ = false;
   is_heal_unsynced_ = is_healed;
   history_.add(position);
   if (!is_healed) return;

@@ -140,7 +140,7 @@ class Journal {
 
   mutable Mutex<LockLevel::kLeaf> mutex_;  // never held across a system call
   Condition condition_ GUARDED_BY(mutex_) = Condition::kUnusable;
-  bool is_touched_ GUARDED_BY(mutex_) = false;
+  bool is_modified_out_of_band_ GUARDED_BY(mutex_) = false;
   bool is_heal_unsynced_ GUARDED_BY(mutex_) = false;
   bool has_failed_sync_ GUARDED_BY(mutex_) = false;
   History history_ GUARDED_BY(mutex_);

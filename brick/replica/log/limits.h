@@ -29,7 +29,7 @@ inline constexpr uint8_t kDirtyChangesCountedMax = 32;
 // if so many of its narrowest cells were written to.
 inline constexpr size_t kDirtyRangesMax = 16;
 inline constexpr uint64_t kDirtyCellsToRenew = 8;
-inline constexpr size_t kDirtySightings = 4096;  // cells whose changes are counted; one displaces another
+inline constexpr size_t kDirtyChangeCounters = 4096;  // cells whose changes are counted; one displaces another
 // Records made ahead of a sequential writer.
 inline constexpr uint64_t kDirtyAheadMax = 14;
 
@@ -39,6 +39,6 @@ inline constexpr size_t kSweepKeys = 256;
 inline constexpr int kKeylessDepthMax = 256;
 
 // Inodes that a start after a kill examines for the work of other programs. The rest is found when it is used.
-inline constexpr size_t kTouchSearchMax = 4096;
+inline constexpr size_t kOutOfBandSearchMax = 4096;
 
 }  // namespace voldfs::replica

@@ -37,10 +37,11 @@ Result<void> each_inode_in(Tree& tree, std::span<const Region> regions,
   });
 }
 
-Result<bool> is_touched_or_lost(Tree& tree, const InodeKey& key) {
+Result<bool> is_modified_or_lost(Tree& tree, const InodeKey& key) {
   const auto inode = tree.open_inode(key, O_PATH);
   if (inode)
-    return tree.ctimes().doubt_of(inode->get(), key) > Doubt::kUnconfirmed && !tree.is_mapped(inode->get(), key);
+    return tree.ctimes().unverified_level(inode->get(), key) > UnverifiedLevel::kUnconfirmed &&
+           !tree.is_mapped(inode->get(), key);
   if (is_disk_error(inode.error())) return true;
   return inode.error().code == ESTALE ? tree.is_indexed(key) : fail(inode.error());
 }
@@ -49,8 +50,9 @@ Result<bool> is_touched_or_lost(Tree& tree, const InodeKey& key) {
 // in no dirty region.
 Result<void> accept_with_entries(Tree& tree, int fd, const InodeKey& key) {
   const auto accept = [&](int inode, const InodeKey& its_key) {
-    const bool is_touched = tree.ctimes().doubt_of(inode, its_key) == Doubt::kAll;
-    return is_touched ? tree.ctimes().accept(inode, its_key, Doubt::kUnconfirmed) : Result<void>();
+    const bool is_modified_out_of_band = tree.ctimes().unverified_level(inode, its_key) == UnverifiedLevel::kAll;
+    return is_modified_out_of_band ? tree.ctimes().accept(inode, its_key, UnverifiedLevel::kUnconfirmed)
+                                   : Result<void>();
   };
   Result<void> accepted = accept(fd, key);
   const auto listed = each_entry(fd, ".", [&](const dirent& entry) {
@@ -88,7 +90,7 @@ Result<void> accept_ctimes(Tree& tree, std::span<const Region> uncertain) {
                        [&](int fd, const InodeKey& key) { return accept_with_entries(tree, fd, key); });
 }
 
-Result<void> note_all_touches(Tree& tree) {
+Result<void> note_all_out_of_band_changes(Tree& tree) {
   const Region all = Region::all_from(store::kRootKey);
   return each_inode_in(tree, {&all, 1}, [&](int fd, const InodeKey& key) {
     tree.ctimes().begin_comparison(fd, key);
@@ -96,12 +98,12 @@ Result<void> note_all_touches(Tree& tree) {
   });
 }
 
-Result<bool> has_touched_inode(Tree& tree, std::span<const Region> uncertain) {
+Result<bool> has_out_of_band_inode(Tree& tree, std::span<const Region> uncertain) {
   bool is_found = false;
-  size_t left = kTouchSearchMax;
+  size_t left = kOutOfBandSearchMax;
   const auto searched = each_key_in(tree, uncertain, [&](const InodeKey& key) {
-    return is_touched_or_lost(tree, key).map([&](bool is_touched) {
-      is_found = is_touched;
+    return is_modified_or_lost(tree, key).map([&](bool is_modified_out_of_band) {
+      is_found = is_modified_out_of_band;
       return !is_found && --left > 0;
     });
   });

@@ -23,9 +23,9 @@ class Gateway::Impl {
   Impl(server::BrickServerOptions options, store::BrickDirectory& directory, server::AccessControl& access,
        Handlers handlers, int64_t secret_grace_ms)
       : options_(std::move(options)),
-        context_{directory, access, std::move(handlers), [this] { heed_map(); }, secret_grace_ms},
+        context_{directory, access, std::move(handlers), [this] { apply_map(); }, secret_grace_ms},
         relay_(directory, access),
-        maps_heeded_(directory.maps_taken()) {}
+        maps_applied_(directory.maps_taken()) {}
 
   Explained<void> start();
   void stop();
@@ -44,16 +44,16 @@ class Gateway::Impl {
   };
 
   void admit(server::Incoming incoming);
-  void make_room(GatewayConnection::Phase phase, size_t count_max) REQUIRES(served_mutex_);
+  void cut_oldest_if_full(GatewayConnection::Phase phase, size_t count_max) REQUIRES(served_mutex_);
   void housekeep();
-  void heed_map();
+  void apply_map();
 
   const server::BrickServerOptions options_;
   GatewayContext context_;
   server::Listener listener_;
   MapRelay relay_;
   Mutex<LockLevel::kGateway> map_mutex_;  // held while a new map is heeded
-  uint64_t maps_heeded_ GUARDED_BY(map_mutex_);
+  uint64_t maps_applied_ GUARDED_BY(map_mutex_);
   Mutex<LockLevel::kGateway> served_mutex_;
   std::list<Served> served_ GUARDED_BY(served_mutex_);  // the oldest first
   BackgroundThread accepting_, housekeeping_, relaying_;
@@ -93,9 +93,9 @@ void Gateway::Impl::stop() {
 void Gateway::Impl::admit(server::Incoming incoming) {
   const MutexLock lock(served_mutex_);
   served_.remove_if([](const Served& each) { return each.is_finished.load(); });
-  make_room(GatewayConnection::Phase::kHandshake, server::kUnauthenticatedMax);
-  make_room(GatewayConnection::Phase::kQueries, kGatewayQueriesMax);
-  make_room(GatewayConnection::Phase::kLink, kGatewayLinksMax);
+  cut_oldest_if_full(GatewayConnection::Phase::kHandshake, server::kUnauthenticatedMax);
+  cut_oldest_if_full(GatewayConnection::Phase::kQueries, kGatewayQueriesMax);
+  cut_oldest_if_full(GatewayConnection::Phase::kLink, kGatewayLinksMax);
   if (served_.size() >= kGatewayThreadsMax) return;  // the socket closes
   Served& served = served_.emplace_back(context_, std::move(incoming));
   try {
@@ -111,7 +111,7 @@ void Gateway::Impl::admit(server::Incoming incoming) {
 }
 
 // Those in one phase cannot keep anybody out: the oldest of them goes.
-void Gateway::Impl::make_room(GatewayConnection::Phase phase, size_t count_max) {
+void Gateway::Impl::cut_oldest_if_full(GatewayConnection::Phase phase, size_t count_max) {
   const auto is_in_phase = [phase](const Served& each) { return each.connection.phase() == phase; };
   if (served_.size() < count_max || static_cast<size_t>(std::ranges::count_if(served_, is_in_phase)) < count_max)
     return;
@@ -119,7 +119,7 @@ void Gateway::Impl::make_room(GatewayConnection::Phase phase, size_t count_max) 
 }
 
 void Gateway::Impl::housekeep() {
-  heed_map();  // a client may have put one through the server
+  apply_map();  // a client may have put one through the server
   context_.access.refresh_keyring();
   const auto policy = context_.access.policy();
   const MutexLock lock(served_mutex_);
@@ -127,10 +127,10 @@ void Gateway::Impl::housekeep() {
   for (Served& each : served_) each.connection.cut_unless_kept(*policy);
 }
 
-void Gateway::Impl::heed_map() {
+void Gateway::Impl::apply_map() {
   const MutexLock lock(map_mutex_);
   const uint64_t taken = context_.directory.maps_taken();
-  if (std::exchange(maps_heeded_, taken) == taken) return;
+  if (std::exchange(maps_applied_, taken) == taken) return;
   context_.access.refresh_options();
   if (options_.heed_options) options_.heed_options(context_.directory.map_options());
   context_.handlers.map_changed();

@@ -116,7 +116,7 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, c
   if (op == Op::kMapPut && !context_.access.policy()->may_put_map(sender, text)) return fail(EPERM);
   switch (op) {
     case Op::kMapGet: return set_reply_text(reply, context_.access.map_for_clients());
-    case Op::kMapPut: return context_.directory.put_map(text).map([this] { context_.heed_map(); });
+    case Op::kMapPut: return context_.directory.put_map(text).map([this] { context_.apply_map(); });
     case Op::kStatus: return set_reply_text(reply, context_.handlers.status());
     case Op::kReplicaCommand: return set_reply_text(reply, context_.handlers.command(text));
     default: reply.set_body(context_.handlers.view()); return {};
@@ -192,13 +192,13 @@ void GatewayConnection::cut_unless_kept(const server::AccessPolicy& policy) {
   if (phase_ != Phase::kLink) return;  // a query looks by itself
   if (policy.accepts_secret(info_)) secret_ended_ms_ = 0;
   else if (secret_ended_ms_ == 0) secret_ended_ms_ = boottime_ms();
-  server::ConnectionInfo judged = info_;
+  server::ConnectionInfo effective = info_;
   // Unlike a mount, a replica need not be told that its secret has become the previous one.
   if (secret_ended_ms_ == 0 || boottime_ms() - secret_ended_ms_ < context_.secret_grace_ms) {
-    judged.secret = policy.secret_of_links();
-    judged.has_previous_secret = false;
+    effective.secret = policy.secret_of_links();
+    effective.has_previous_secret = false;
   }
-  if (policy.keeps(judged)) return;
+  if (policy.keeps(effective)) return;
   lock.unlock();
   cut();
 }

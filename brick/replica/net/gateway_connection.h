@@ -16,7 +16,7 @@ struct GatewayContext {
   store::BrickDirectory& directory;
   server::AccessControl& access;
   const Gateway::Handlers handlers;
-  const std::function<void()> heed_map;  // after a map was put
+  const std::function<void()> apply_map;  // after a map was put
   const int64_t secret_grace_ms;
   Mutex<LockLevel::kGateway> server_mutex{};
   server::BrickServer* server GUARDED_BY(server_mutex) = nullptr;

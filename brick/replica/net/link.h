@@ -15,10 +15,10 @@ namespace voldfs::replica {
 // What a link is for. Each kind numbers its own message types.
 enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4, kProbe = 5, kRelay = 6 };
 
-inline constexpr uint64_t kLinkCtimes = 1;    // records and heals carry the primary's ctimes
-inline constexpr uint64_t kLinkDisputes = 2;  // a secondary may refuse an update, and a heal says what explains a loss
-inline constexpr uint64_t kLinkProbes = 4;    // a stream carries kStreamProbe
-inline constexpr uint64_t kLinkDoubts = 8;    // comparisons and heals tell which copies another program has touched
+inline constexpr uint64_t kLinkCtimes = 1;     // records and heals carry the primary's ctimes
+inline constexpr uint64_t kLinkRepair = 2;     // a secondary may refuse an update, and a heal says what explains a loss
+inline constexpr uint64_t kLinkProbes = 4;     // a stream carries kStreamProbe
+inline constexpr uint64_t kLinkOutOfBand = 8;  // comparisons and heals tell which copies another program has touched
 inline constexpr uint64_t kLinkProvisional = 16;  // a heal after a blackout may leave data to a later one
 inline constexpr uint64_t kLinkPasses = 32;       // comparisons are paced, keep cursors, and compare single names
 inline constexpr uint64_t kLinkSearches = 64;     // a link for votes tells which mounts search for the primary
@@ -27,7 +27,7 @@ inline constexpr uint64_t kLinkCopies = 256;      // an update may name a range 
 inline constexpr uint64_t kLinkReferences = 512;  // a link for probes may ask about the path to a third replica
 inline constexpr uint64_t kLinkMtimes = 1024;     // a comparison tells the mtime of a directory
 // Those that this program knows.
-inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional |
+inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkRepair | kLinkProbes | kLinkOutOfBand | kLinkProvisional |
                                           kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies | kLinkReferences |
                                           kLinkMtimes;
 

@@ -74,7 +74,7 @@ Result<void> answer_reference(Link& link, std::span<const std::byte> payload, co
 LinkProbe::LinkProbe(Dialer dial, const Id& replica) : dial_(std::move(dial)), replica_(replica) {
   thread_.start("link-probe", [this] {
     // A link that breaks says nothing about speed. The heartbeats notice an outage.
-    for (int64_t pause_ms = kLinkProbeEveryMs; thread_.wait(pause_ms); is_in_doubt_ = false)
+    for (int64_t pause_ms = kLinkProbeEveryMs; thread_.wait(pause_ms); seems_slow_ = false)
       pause_ms = probe_while_wanted();
     has_stopped_ = true;
   });
@@ -111,13 +111,13 @@ int64_t LinkProbe::probe_while_wanted() {
     if (other.is_none()) break;
     const auto has_better = has_passed ? true : is_reference_fast(*link, other);
     if (has_better != true) return has_better ? kAllSlowPauseMs : kLinkProbeEveryMs;
-    is_in_doubt_ = true;
+    seems_slow_ = true;
     const auto is_fast = is_path_fast(*link);
     if (!is_fast) break;
     // After the first failure the reference is asked at once, because the whole site may have become slow.
     pause_ms = has_passed && !*is_fast ? 0 : kLinkProbeEveryMs;
     has_passed = *is_fast;
-    is_in_doubt_ = !has_passed;
+    seems_slow_ = !has_passed;
   }
   return kLinkProbeEveryMs;
 }

@@ -23,7 +23,7 @@ class LinkProbe {
   // better. Without a third replica it sends nothing.
   void compare_with(const Id& third);
   // True from the start of a measurement until one has passed, so only a lasting doubt means something.
-  bool is_in_doubt() const { return is_in_doubt_.load(); }
+  bool seems_slow() const { return seems_slow_.load(); }
   // Does not wait.
   void stop();
   bool has_stopped() const { return has_stopped_.load(); }
@@ -34,7 +34,7 @@ class LinkProbe {
 
   const Dialer dial_;
   const Id replica_;
-  std::atomic<bool> is_in_doubt_{false}, has_stopped_{false};
+  std::atomic<bool> seems_slow_{false}, has_stopped_{false};
   mutable Mutex<LockLevel::kLeaf> mutex_;
   Id third_ GUARDED_BY(mutex_);
   std::weak_ptr<Link> link_ GUARDED_BY(mutex_);

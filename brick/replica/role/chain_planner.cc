@@ -30,11 +30,11 @@ void ChainPlanner::stay_direct() {
 void ChainPlanner::sample_direct(int64_t now_ms, const Secondaries& secondaries) {
   // One may be slow. A chain would keep both busy, and so erase the evidence.
   if (std::ranges::any_of(secondaries, &Secondary::is_late) && !std::ranges::all_of(secondaries, &Secondary::is_behind))
-    rests_until_ms_ = std::max(rests_until_ms_, now_ms + kChainRestFirstMs);
+    backoff_until_ms_ = std::max(backoff_until_ms_, now_ms + kChainBackoffFirstMs);
   if (std::ranges::none_of(secondaries, waits_for_wire)) return stay_direct();
   const uint64_t bytes = (secondaries[0].delivered_bytes + secondaries[1].delivered_bytes) / 2;
   const auto rate = rate_with({now_ms, bytes}, kChainAfterMs);
-  if (!rate || *rate < kChainBytesPerMsMin || now_ms < rests_until_ms_) return;
+  if (!rate || *rate < kChainBytesPerMsMin || now_ms < backoff_until_ms_) return;
   // The middle's port carries the stream besides what its own mounts write.
   const auto [middle, tail] = std::ranges::minmax(secondaries, {}, [this](const Secondary& each) {
     return std::pair(each.uploaded_bytes, each.voter != failed_tail_);
@@ -45,12 +45,12 @@ void ChainPlanner::sample_direct(int64_t now_ms, const Secondaries& secondaries)
 
 void ChainPlanner::sample_chain(int64_t now_ms, Chain& chain, const Secondary& middle, const Secondary& tail) {
   if (tail.is_behind || middle.delivered_bytes >= kChainBacklogBytes) chain.busy_ms = now_ms;
-  if (now_ms - chain.busy_ms >= kChainAfterMs || now_ms - chain.began_ms >= kChainLifeMs) return stay_direct();
+  if (now_ms - chain.busy_ms >= kChainAfterMs || now_ms - chain.began_ms >= kChainDurationMs) return stay_direct();
   if (tail.is_behind && now_ms - tail.progressed_ms >= kChainStallMs) return give_up(now_ms, tail.voter);
   const auto rate = rate_with({now_ms, middle.delivered_bytes}, kChainWindowMs);
   if (!rate) return;
   if (*rate * 100 < chain.direct_bytes_per_ms * kChainRatePercentMin) return give_up(now_ms, tail.voter);
-  if (!tail.is_late) rest_ms_ = kChainRestFirstMs;  // otherwise the middle may only have run ahead
+  if (!tail.is_late) backoff_ms_ = kChainBackoffFirstMs;  // otherwise the middle may only have run ahead
 }
 
 std::optional<uint64_t> ChainPlanner::rate_with(const Sample& sample, int64_t window_ms) {
@@ -65,7 +65,7 @@ std::optional<uint64_t> ChainPlanner::rate_with(const Sample& sample, int64_t wi
 
 void ChainPlanner::give_up(int64_t now_ms, Id tail) {
   failed_tail_ = tail;
-  rests_until_ms_ = now_ms + std::exchange(rest_ms_, std::min(2 * rest_ms_, kChainRestLastMs));
+  backoff_until_ms_ = now_ms + std::exchange(backoff_ms_, std::min(2 * backoff_ms_, kChainBackoffLastMs));
   stay_direct();
 }
 

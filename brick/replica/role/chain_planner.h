@@ -21,7 +21,7 @@ class ChainPlanner {
     Transit transit{};
     uint64_t delivered_bytes = 0;             // by the primary's link to it, since the sample before
     uint64_t uploaded_bytes = 0;              // lately, by the mounts on its host
-    bool is_behind = false, is_late = false;  // as in Pace
+    bool is_behind = false, is_late = false;  // as in LagTracker
     int64_t progressed_ms = 0;
   };
   using Secondaries = std::array<Secondary, 2>;
@@ -53,7 +53,7 @@ class ChainPlanner {
   std::optional<Chain> chain_;
   std::deque<Sample> samples_;
   Id failed_tail_;
-  int64_t rests_until_ms_ = 0, rest_ms_ = kChainRestFirstMs;
+  int64_t backoff_until_ms_ = 0, backoff_ms_ = kChainBackoffFirstMs;
 };
 
 }  // namespace voldfs::replica

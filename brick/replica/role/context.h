@@ -30,7 +30,7 @@ struct Context {
   MountReach& reach;
   PeerPaths& paths;
   const Dialer dial;
-  const Patience patience;
+  const Timeouts timeouts;
   const std::function<void()> review_role;     // has the replica look whether its role should end; does not wait
   std::atomic<int64_t>& unavailable_until_ms;  // it takes no stream or heal before, because its disk was slow
   const bool owed_scrub_at_start;              // by the view that this process has found
@@ -38,7 +38,7 @@ struct Context {
 
   const Id& self() const { return directory->identity().replica; }
   // Does not wait for the disk. Other threads may find this copy erased before the disk's watch does.
-  bool is_disk_ok() const { return disk.is_ok() && !copy.tree().erasure().is_erased(); }
+  bool is_disk_ok() const { return disk.is_ok() && !copy.tree().metadata_watch().is_erased(); }
   // Whether the volume was stopped since this process began. Its set then keeps the view as it is. A replica that is
   // started by hand serves whatever its map says.
   bool is_volume_stopping() const { return !directory->is_volume_started() && directory->maps_taken() != first_map; }

@@ -6,19 +6,19 @@
 
 #include "brick/replica/role/limits.h"
 #include "brick/replica/role/view_plan.h"
-#include "brick/replica/verify/judgement.h"
+#include "brick/replica/verify/copy_ranking.h"
 
 // Decides whether a primary serves its copy of an inode, and which copies are overwritten. The decision is a pure
 // function of the facts, without a clock, a lock or I/O. DamageResponse gathers the facts, carries out the action, and
 // asks again. The rules are in damage_policy.cc, and docs/design/damage.md explains them.
 namespace voldfs::replica {
 
-enum class Occasion : uint8_t {
+enum class Trigger : uint8_t {
   kUnusable,        // A request needs an inode that is withheld or unreadable here.
   kLost,            // A request needs an inode whose index record leads to nothing. That may be left from a crash.
-  kTouched,         // A request needs an inode that another program has touched.
+  kOutOfBand,       // A request needs an inode that another program has touched.
   kKeyless,         // A request meets an entry without a key in an untouched directory, as during an import.
-  kHealTouched,     // A heal is about to copy a touched inode.
+  kHealOutOfBand,   // A heal is about to copy a touched inode.
   kHealUnreadable,  // A heal cannot read an inode here.
   kMove,            // A rebalance is about to keep this copy of a file, and to remove all others.
   kCopy,            // The secondaries have read other bytes for a copy within the set.
@@ -35,7 +35,7 @@ struct DamageFacts {
     bool is_current() const { return is_in_sync && health == Health::kCurrent; }
   };
 
-  Occasion occasion = Occasion::kRepair;
+  Trigger trigger = Trigger::kRepair;
   std::vector<Secondary> secondaries{};
   bool is_term_over = false, is_serving = true;
   bool is_withheld = false;     // the primary's copy
@@ -46,7 +46,7 @@ struct DamageFacts {
   int failures = 0;  // examinations that could not be completed
   // The inodes whose copies differ, with marks for the primary and then for each current secondary. There is no value
   // until those copies have been examined. Only kRepair has more than one inode.
-  std::optional<std::span<const Judged>> differences{};
+  std::optional<std::span<const RankedDifference>> differences{};
 };
 
 struct DamageRule {
@@ -67,7 +67,7 @@ struct DamageRule {
 };
 
 // The first rule that applies decides. The list is public so that a test can show that each rule is needed.
-std::vector<DamageRule> damage_rules(const DamageFacts& facts, const Patience& patience);
-DamageRule decide(const DamageFacts& facts, const Patience& patience);
+std::vector<DamageRule> damage_rules(const DamageFacts& facts, const Timeouts& timeouts);
+DamageRule decide(const DamageFacts& facts, const Timeouts& timeouts);
 
 }  // namespace voldfs::replica

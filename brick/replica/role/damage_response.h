@@ -35,30 +35,32 @@ class DamageResponse final : public DamageSink {
         opener_(term) {}
 
   bool admits(const InodeKey& key) override;
-  void met_unreadable(const Item& item) override;
-  bool met_lost(const InodeKey& key) override;
-  void met_foreign(int dir, const InodeKey& key) override;
-  Result<bool> vouch(int fd, const InodeKey& key, Doubt tolerated) override {
-    return check(Occasion::kTouched, fd, key, tolerated);
+  void on_unreadable(const Item& item) override;
+  bool on_lost_inode(const InodeKey& key) override;
+  void on_foreign_entry(int dir, const InodeKey& key) override;
+  Result<bool> verify_before_use(int fd, const InodeKey& key, UnverifiedLevel tolerated) override {
+    return check(Trigger::kOutOfBand, fd, key, tolerated);
   }
-  Result<void> check_copies(const Item& item) override { return check_range(Occasion::kMove, item); }
-  void doubt_others(const InodeKey& key) override;
-  Result<void> doubt_own(const Item& item) override { return check_range(Occasion::kCopy, item); }
+  Result<void> check_copies(const Item& item) override { return check_range(Trigger::kMove, item); }
+  void suspect_other_copies(const InodeKey& key) override;
+  Result<void> verify_own_copy(const Item& item) override { return check_range(Trigger::kCopy, item); }
   // The kernel has found damaged metadata, and the inode is not known. `name`: the request's, if any.
-  void met_corruption(std::string_view name);
+  void on_corruption(std::string_view name);
 
   // See HealHost for these two.
-  bool give_way(const Item& damaged) { return seek_reader(Occasion::kHealUnreadable, damaged) == Action::kHandOver; }
-  Result<bool> vouch_for_heal(int fd, const InodeKey& key) {
-    return check(Occasion::kHealTouched, fd, key, Doubt::kUnconfirmed);
+  bool hand_over_for_damage(const Item& damaged) {
+    return find_readable_copy(Trigger::kHealUnreadable, damaged) == Action::kHandOver;
+  }
+  Result<bool> verify_before_heal(int fd, const InodeKey& key) {
+    return check(Trigger::kHealOutOfBand, fd, key, UnverifiedLevel::kUnconfirmed);
   }
 
   // Judges the differences that the Verifier has found, and has each replica mark its copies. The inodes in `marked`
-  // were compared whole, and lose their marks where they are sound. `source` is as for judge().
-  Result<std::vector<Judged>> mark_copies(Panel& panel, std::vector<Difference> differences,
-                                          const std::set<InodeKey>& marked, const Id& source);
+  // were compared whole, and lose their marks where they are sound. `source` is as for rank_copies().
+  Result<std::vector<RankedDifference>> mark_copies(ComparisonGroup& group, std::vector<Difference> differences,
+                                                    const std::set<InodeKey>& marked, const Id& source);
   // Takes the next step of their repair, if there is one. That changes the replicas in sync, or ends the term.
-  Result<bool> repair(const Panel& panel, std::span<const Judged> all);
+  Result<bool> repair(const ComparisonGroup& group, std::span<const RankedDifference> all);
 
   // Ends all waits for other replicas.
   void cancel() { opener_.cancel(); }
@@ -66,20 +68,21 @@ class DamageResponse final : public DamageSink {
  private:
   using Action = DamageRule::Action;
   // Gets this replica and the current secondaries. EAGAIN means that another thread is examining the same inode.
-  using Examine = std::function<Result<std::vector<Judged>>(const std::vector<Id>& voters)>;
+  using Examine = std::function<Result<std::vector<RankedDifference>>(const std::vector<Id>& voters)>;
 
   // Asks the policy and acts, until it has decided. Returns the last action.
-  Action resolve(Occasion occasion, const InodeKey& key, const Examine& examine);
+  Action resolve(Trigger trigger, const InodeKey& key, const Examine& examine);
   // Brings the facts about the set up to date. Returns this replica and the current secondaries.
   std::vector<Id> observe(DamageFacts& facts) const;
 
-  Action seek_reader(Occasion occasion, const Item& item);
-  Result<bool> check(Occasion occasion, int fd, const InodeKey& key, Doubt tolerated);
-  Result<std::vector<Judged>> compare_touched(const std::vector<Id>& voters, int fd, const InodeKey& key,
-                                              Doubt tolerated);
-  Result<void> check_range(Occasion occasion, const Item& item);
-  Result<std::vector<Judged>> compare(const std::vector<Id>& voters, const VerifyScope& scope);
-  std::vector<Judged> judge_all(std::vector<Difference> differences, const std::vector<Id>& voters, const Id& source);
+  Action find_readable_copy(Trigger trigger, const Item& item);
+  Result<bool> check(Trigger trigger, int fd, const InodeKey& key, UnverifiedLevel tolerated);
+  Result<std::vector<RankedDifference>> compare_out_of_band(const std::vector<Id>& voters, int fd, const InodeKey& key,
+                                                            UnverifiedLevel tolerated);
+  Result<void> check_range(Trigger trigger, const Item& item);
+  Result<std::vector<RankedDifference>> compare(const std::vector<Id>& voters, const VerifyScope& scope);
+  std::vector<RankedDifference> rank_all(std::vector<Difference> differences, const std::vector<Id>& voters,
+                                         const Id& source);
 
   Term& term_;
   Membership& membership_;
@@ -90,7 +93,7 @@ class DamageResponse final : public DamageSink {
   const int64_t began_ms_ = boottime_ms();
   Mutex<LockLevel::kLeaf> mutex_;
   std::set<InodeKey> comparing_ GUARDED_BY(mutex_);
-  std::unique_ptr<Panel> spare_panel_ GUARDED_BY(mutex_);  // saves the connections for each inode
+  std::unique_ptr<ComparisonGroup> spare_group_ GUARDED_BY(mutex_);  // saves the connections for each inode
 };
 
 }  // namespace voldfs::replica

@@ -17,9 +17,9 @@
 namespace voldfs::replica {
 namespace {
 
-bool is_sound_rate(uint64_t requests, uint64_t sectors, uint64_t window_ms) {
-  return requests * 1000 / window_ms >= kSoundRequestsPerSecond ||
-         sectors * 1000 / window_ms * 512 >= kSoundBytesPerSecond;
+bool is_healthy_rate(uint64_t requests, uint64_t sectors, uint64_t window_ms) {
+  return requests * 1000 / window_ms >= kHealthyRequestsPerSecond ||
+         sectors * 1000 / window_ms * 512 >= kHealthyBytesPerSecond;
 }
 
 }  // namespace
@@ -50,17 +50,17 @@ std::optional<DiskMeter::Sample> DiskMeter::read(int64_t now_ms) const {
 }
 
 // The reads of a sound disk take long too if many wait at once, if they are large, or if they wait behind many writes.
-void DiskMeter::judge_reads(const Sample& first, const Sample& last, const Sample& now) {
+void DiskMeter::detect_slow_reads(const Sample& first, const Sample& last, const Sample& now) {
   const auto window_ms = static_cast<uint64_t>(now.time_ms - first.time_ms);
   const uint64_t reads = now.reads - first.reads, read_sectors = now.read_sectors - first.read_sectors;
   const uint64_t read_ms = static_cast<uint32_t>(now.read_ms - first.read_ms);
   const bool waits_for_writes = static_cast<uint32_t>(now.write_ms - first.write_ms) > read_ms;
   const uint64_t each_ms = static_cast<uint32_t>(now.read_ms - last.read_ms) / (now.reads - last.reads);
-  const uint64_t sound_rate = each_ms >= kVerySlowReadMs ? kVerySlowReadsPerSecond : kSoundRequestsPerSecond;
+  const uint64_t healthy_rate = each_ms >= kVerySlowReadMs ? kVerySlowReadsPerSecond : kHealthyRequestsPerSecond;
   const bool is_slow =
-      each_ms >= kSlowReadMs && reads * 1000 / window_ms < sound_rate && !is_sound_rate(0, read_sectors, window_ms);
+      each_ms >= kSlowReadMs && reads * 1000 / window_ms < healthy_rate && !is_healthy_rate(0, read_sectors, window_ms);
   if (is_slow && waits_for_writes &&
-      is_sound_rate(now.writes - first.writes, now.sectors - first.sectors - read_sectors, window_ms))
+      is_healthy_rate(now.writes - first.writes, now.sectors - first.sectors - read_sectors, window_ms))
     return;
   const bool may_renew = slow_until_ms_ != 0 && now.time_ms - slow_until_ms_ < kSlowReadsRenewedMs;
   if (!may_renew && now.time_ms - slow_sample_ms_ > kSlowReadsGapMs) slow_samples_ = 0;
@@ -83,19 +83,19 @@ DiskLoad DiskMeter::load(int64_t now_ms) {
   // The counters of times have 32 bits.
   if (now->reads > last.reads &&
       static_cast<uint32_t>(now->read_ms - last.read_ms) >= kSeekMs * (now->reads - last.reads))
-    sought_until_ms_ = now_ms + kSoughtLastsMs;
+    seek_latency_until_ms_ = now_ms + kSeekLatencyLastsMs;
   while (samples_.size() > 1 && now_ms - samples_[1].time_ms >= kDiskWindowMs) samples_.pop_front();
   const Sample first = samples_.front();
   samples_.push_back(*now);
-  if (now->reads > last.reads) judge_reads(first, last, *now);
+  if (now->reads > last.reads) detect_slow_reads(first, last, *now);
 
   const auto window_ms = static_cast<uint64_t>(now_ms - first.time_ms);
   const uint64_t reads = now->reads - first.reads, writes = now->writes - first.writes;
-  const bool has_rate = is_sound_rate(reads + writes, now->sectors - first.sectors, window_ms);
+  const bool has_rate = is_healthy_rate(reads + writes, now->sectors - first.sectors, window_ms);
   return load_ = {.works = has_rate && writes != 0,
-                  .reads = is_sound_rate(reads, 0, window_ms),
+                  .reads = is_healthy_rate(reads, 0, window_ms),
                   .is_saturated = uint64_t{2} * static_cast<uint32_t>(now->busy_ms - first.busy_ms) >= window_ms,
-                  .has_sought = now_ms < sought_until_ms_,
+                  .has_seek_latency = now_ms < seek_latency_until_ms_,
                   .reads_slowly = now_ms < slow_until_ms_};
 }
 

@@ -28,12 +28,12 @@ class DiskMeter {
   };
 
   std::optional<Sample> read(int64_t now_ms) const;
-  void judge_reads(const Sample& first, const Sample& last, const Sample& now) REQUIRES(mutex_);
+  void detect_slow_reads(const Sample& first, const Sample& last, const Sample& now) REQUIRES(mutex_);
 
   const unique_fd counters_;
   Mutex<LockLevel::kLeaf> mutex_;
   std::deque<Sample> samples_ GUARDED_BY(mutex_);  // of the last kDiskWindowMs, the oldest first
-  int64_t sought_until_ms_ GUARDED_BY(mutex_) = 0;
+  int64_t seek_latency_until_ms_ GUARDED_BY(mutex_) = 0;
   int slow_samples_ GUARDED_BY(mutex_) = 0;  // up to kSlowReadSamples
   int64_t slow_sample_ms_ GUARDED_BY(mutex_) = 0, slow_until_ms_ GUARDED_BY(mutex_) = 0;
   DiskLoad load_ GUARDED_BY(mutex_);

@@ -10,7 +10,7 @@ namespace voldfs::replica {
 inline constexpr uint32_t kElectionTimeoutMsDefault = 2'500;
 
 // As multiples of the election timeout, so that one flag suits them to a slow machine.
-struct Patience {
+struct Timeouts {
   int64_t silence_ms = kElectionTimeoutMsDefault;  // then a secondary is removed
 
   int64_t recovery_ms() const { return silence_ms / 5; }    // for all to answer again when a lease is back
@@ -22,7 +22,7 @@ struct Patience {
   // For so long mounts must reach another replica and not the primary, before it yields. As slow_ms(), it is not less
   // on a fast set, because a mount needs up to 3 s to notice that a path is back.
   int64_t cut_off_ms() const { return slow_ms(); }
-  int64_t yield_mark_ms() const { return 12 * stable_ms(); }  // that a replica tells the others of its yielding
+  int64_t step_down_notice_ms() const { return 12 * stable_ms(); }  // that a replica tells the others of its yielding
   // In sync for so long, a replica is forgiven its removals, and the preferred one gets the primary's role back.
   int64_t stable_ms() const { return 120 * silence_ms; }
   // A replica that was removed too often follows the stream for stall_ms() before it joins, doubled up to this.
@@ -41,9 +41,9 @@ inline constexpr int64_t kWorkingDiskHangs = 20;
 
 // The DiskMeter. A sound disk with work to do reaches one of the two rates; one that spins reaches several times that.
 inline constexpr int64_t kDiskSampleMs = 200, kDiskWindowMs = 1'000;
-inline constexpr uint64_t kSoundRequestsPerSecond = 30, kSoundBytesPerSecond = 4'000'000;
+inline constexpr uint64_t kHealthyRequestsPerSecond = 30, kHealthyBytesPerSecond = 4'000'000;
 inline constexpr uint64_t kSeekMs = 2;
-inline constexpr int64_t kSoughtLastsMs = 60'000;
+inline constexpr int64_t kSeekLatencyLastsMs = 60'000;
 // A disk reads slowly once its reads have taken kSlowReadMs in this many more samples than they have not. The count
 // starts over after a gap without such a sample. Reads of kVerySlowReadMs are slow up to a higher rate.
 inline constexpr uint64_t kSlowReadMs = 50, kVerySlowReadMs = 300, kVerySlowReadsPerSecond = 100;
@@ -60,8 +60,8 @@ inline constexpr uint64_t kChainBytesPerMsMin = 4'000;  // a slower stream stays
 // It is given up if the tail stands still, or if its rate within a window is less than this share of the direct one.
 inline constexpr int64_t kChainStallMs = 500, kChainWindowMs = 1'000;
 inline constexpr uint64_t kChainRatePercentMin = 110;
-inline constexpr int64_t kChainRestFirstMs = 1'000, kChainRestLastMs = 64'000;  // then, doubled up to the last
-inline constexpr int64_t kChainLifeMs = 20'000;  // then the direct rate is measured, and the tail chosen, anew
+inline constexpr int64_t kChainBackoffFirstMs = 1'000, kChainBackoffLastMs = 64'000;  // then, doubled up to the last
+inline constexpr int64_t kChainDurationMs = 20'000;  // then the direct rate is measured, and the tail chosen, anew
 
 inline constexpr int64_t kMarkerLookMs = 500;
 inline constexpr int64_t kCheckpointLookMs = 500;
@@ -85,8 +85,9 @@ inline constexpr int64_t kSweepRetryFirstMs = 250;  // doubled up to kVerifyLook
 inline constexpr int64_t kSweepFailingMs = 8'000;   // a sweep that waits so long for its next try shows in the status
 
 // A request waits while the data of a touched file is compared, up to this size. A larger one is served meanwhile.
-inline constexpr uint64_t kVouchedBytesMax = uint64_t{16} << 20;
-inline constexpr int kVouchTriesMax = 100;  // comparisons that fail, kRoleTickMs apart; then the primary hands over
+inline constexpr uint64_t kVerifyBeforeUseBytesMax = uint64_t{16} << 20;
+inline constexpr int kVerifyBeforeUseTriesMax =
+    100;  // comparisons that fail, kRoleTickMs apart; then the primary hands over
 
 // Within stable_ms(), a replica hands over so often for one damaged inode. Then that gives EIO.
 inline constexpr unsigned kHandOversPerInodeMax = 4;

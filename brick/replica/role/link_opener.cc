@@ -15,7 +15,7 @@ Result<OpenLink> LinkOpener::open(const Id& replica, LinkKind kind, std::span<co
   }
   const Opening opening{term_.first_view.lineage, term_.first_view.term, ++term_.attempts};
   if (const auto sent = link->send(kStreamOpening, {struct_bytes(opening), rest}); !sent) return fail(sent.error());
-  auto payload = expect_message(*link, kStreamGreeting, term_.context.patience.stall_ms());
+  auto payload = expect_message(*link, kStreamGreeting, term_.context.timeouts.stall_ms());
   const auto greeting = payload ? take_struct<Greeting>(*payload) : fail(payload.error());
   if (!greeting) return fail(greeting.error());
   if (greeting->has_refused == 0) return payload->empty() ? Result<OpenLink>(OpenLink{link, *greeting}) : fail(EPROTO);
@@ -29,14 +29,15 @@ Result<std::shared_ptr<Link>> LinkOpener::open_verification(const Id& voter, std
   return opened->link;
 }
 
-Result<std::unique_ptr<Panel>> LinkOpener::open_panel(std::span<const Id> voters) {
+Result<std::unique_ptr<ComparisonGroup>> LinkOpener::open_group(std::span<const Id> voters) {
   std::vector<std::shared_ptr<Link>> links;
   for (const Id& voter : voters) {
     const auto link = open_verification(voter);
     if (!link) return fail(link.error());
     links.push_back(*link);
   }
-  return std::make_unique<Panel>(term_.context.copy.examined(), term_.context.self(), std::move(links));
+  return std::make_unique<ComparisonGroup>(term_.context.copy.as_compared_copy(), term_.context.self(),
+                                           std::move(links));
 }
 
 Transit LinkOpener::transit() {

@@ -7,7 +7,7 @@
 #include "brick/base/mutex.h"
 #include "brick/replica/role/term.h"
 #include "brick/replica/stream/messages.h"
-#include "brick/replica/verify/panel.h"
+#include "brick/replica/verify/comparison_group.h"
 
 namespace voldfs::replica {
 
@@ -29,7 +29,7 @@ class LinkOpener {
   // A kVerify link that this very voter has accepted.
   Result<std::shared_ptr<Link>> open_verification(const Id& voter, std::span<const std::byte> rest = {});
   // Of this replica and those secondaries.
-  Result<std::unique_ptr<Panel>> open_panel(std::span<const Id> voters);
+  Result<std::unique_ptr<ComparisonGroup>> open_group(std::span<const Id> voters);
   // Of the newest link.
   Transit transit();
   // Shuts the open links down.

@@ -7,7 +7,7 @@
 #include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/replica/net/limits.h"
-#include "brick/replica/stream/disputed_items.h"
+#include "brick/replica/stream/conflicting_items.h"
 #include "brick/replica/stream/record.h"
 
 namespace voldfs::replica {
@@ -21,7 +21,7 @@ std::vector<Item> items_after(const ResendBuffer& buffer, Position position) {
   auto cursor = buffer.find(position);
   auto slice = cursor ? buffer.read(*cursor) : std::nullopt;
   const auto record = slice ? take_record(slice->bytes) : fail(ENOBUFS);
-  return record ? disputed_items(*record) : std::vector<Item>();
+  return record ? conflicting_items(*record) : std::vector<Item>();
 }
 
 // Whether work that has waited for a disk since `since_ms` hangs. A busy disk is no fault.
@@ -38,7 +38,7 @@ Id voter_for(const std::vector<Id>& voters, const Id& replica) {
 }  // namespace
 
 Membership::Membership(Term& term)
-    : term_(term), patience_(term.context.patience), stored_(term.first_view), watching_since_ms_(boottime_ms()) {}
+    : term_(term), timeouts_(term.context.timeouts), stored_(term.first_view), watching_since_ms_(boottime_ms()) {}
 
 void Membership::start() {
   const SetGoal goal = goal_of(*term_.context.directory);
@@ -65,10 +65,10 @@ void Membership::retry_heals() {
   }
 }
 
-void Membership::excuse(const Id& voter) {
+void Membership::expect_removal(const Id& voter) {
   const MutexLock lock(mutex_);
   for (Member& member : members_)
-    if (is_same_replica(voter, member.replica) && member.in_sync_since_ms != 0) member.is_excused = true;
+    if (is_same_replica(voter, member.replica) && member.in_sync_since_ms != 0) member.is_removal_planned = true;
 }
 
 void Membership::lower_minimum(uint32_t min_in_sync) {
@@ -95,9 +95,9 @@ Id Membership::indispensable_full_member() const {
   return full_member_;
 }
 
-std::optional<Defeat> Membership::defeat() const {
+std::optional<LostConflict> Membership::lost_conflict() const {
   const MutexLock lock(mutex_);
-  return defeat_;
+  return lost_conflict_;
 }
 
 bool Membership::has_promotable_member() const {
@@ -117,14 +117,14 @@ void Membership::run() {
     reachable_ = voter.reachable;
     follow_map(goal);
     watch_disks();
-    if (should_abdicate(voter)) return abdicate(Slowness::kDisk, goal);
+    if (should_resign(voter)) return resign(Slowness::kDisk, goal);
     // Without a lease it is this replica that is cut off, or was frozen.
     const bool has_lease = term_.context.voter.has_lease(stored_.term);
     const int64_t now_ms = boottime_ms();
     had_lease |= has_lease;
-    if ((had_lease && !has_lease) || now_ms - looked_ms > patience_.silence_ms) {
+    if ((had_lease && !has_lease) || now_ms - looked_ms > timeouts_.silence_ms) {
       watching_since_ms_ = now_ms;
-      acts_from_ms = now_ms + patience_.recovery_ms();
+      acts_from_ms = now_ms + timeouts_.recovery_ms();
     }
     looked_ms = now_ms;
     const bool may_act = has_lease && now_ms >= acts_from_ms && !voter.is_proposing && !term_.commits.is_closed() &&
@@ -134,8 +134,8 @@ void Membership::run() {
     Slowness own = may_act && samples ? judge_paces() : Slowness::kNone;
     if (may_act && samples && has_broken_port()) own = Slowness::kLink;
     if (own != Slowness::kNone && !successor_among(goal).is_none() &&
-        term_.context.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, patience_.slow_hand_overs_ms()))
-      return abdicate(own, goal);
+        term_.context.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, timeouts_.slow_hand_overs_ms()))
+      return resign(own, goal);
     if (samples) plan_chain(goal, may_act);
     pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;
   }
@@ -146,19 +146,19 @@ void Membership::watch_disks() {
   const DiskLoad own = term_.context.disk_meter.load(now_ms);
   pace_.sample_disk(own);
   if (own.works) disk_worked_ms_ = now_ms;
-  bool has_one_sought = own.has_sought;
+  bool has_any_seek_latency = own.has_seek_latency;
   for (Member& member : members_) {
     const Id voter = voter_for(reachable_, member.replica);
     const DiskLoad load = term_.context.voter.disk_load_of(voter);
     member.pace.sample_disk(load);
     if (load.works) member.disk_worked_ms = now_ms;
     if (load.reads_slowly) member.read_slowly_ms = now_ms;
-    has_one_sought |= load.has_sought && stored_.is_in_sync(voter);
+    has_any_seek_latency |= load.has_seek_latency && stored_.is_in_sync(voter);
   }
-  term_.sequencer.set_prefetching(has_one_sought);
+  term_.sequencer.set_prefetching(has_any_seek_latency);
 }
 
-void Membership::abdicate(Slowness cause, const SetGoal& goal) {
+void Membership::resign(Slowness cause, const SetGoal& goal) {
   spdlog::warn("primary_abdicates term={} reason=\"{}\"", stored_.term,
                cause == Slowness::kLink ? "its link is slow" : "its disk fails or hangs");
   const Id successor = successor_among(goal);
@@ -167,7 +167,7 @@ void Membership::abdicate(Slowness cause, const SetGoal& goal) {
                                ? term_.sequencer.disk_wait_ms() != 0
                                : is_same_replica(term_.context.paths.broken_port(), term_.context.self());
   if (would_stall && !successor.is_none() && stored_.in_sync.size() > stored_.min_in_sync)
-    term_.context.unavailable_until_ms = boottime_ms() + patience_.stall_ms();
+    term_.context.unavailable_until_ms = boottime_ms() + timeouts_.stall_ms();
   term_.sequencer.cut();
   term_.context.voter.resign(successor);
 }
@@ -180,7 +180,7 @@ bool Membership::is_stalled(const FollowerState& follower) const {
 bool Membership::has_broken_port() {
   if (members_.size() != 1) return false;
   const MemberState state = assess(members_.front());
-  if (!state.can_succeed() || !is_stalled(state.follower)) return false;
+  if (!state.can_take_over() || !is_stalled(state.follower)) return false;
   term_.context.paths.note_stall();
   return is_same_replica(term_.context.paths.broken_port(), term_.context.self());
 }
@@ -188,42 +188,42 @@ bool Membership::has_broken_port() {
 Slowness Membership::judge_paces() {
   const int64_t now_ms = boottime_ms();
   pace_.sample_primary(now_ms, term_.sequencer.change_wait_ms(), term_.sequencer.sync_wait_ms());
-  std::vector<const Pace*> current;
+  std::vector<const LagTracker*> current;
   std::vector<Id> current_ids;
   const uint64_t sent = term_.commits.flushed();
   for (Member& member : members_) {
     const MemberState state = assess(member);
     member.pace.sample_secondary(now_ms, state.follower, sent, member.peer.transit());
-    if (state.can_succeed()) current.push_back(&member.pace), current_ids.push_back(member.replica);
+    if (state.can_take_over()) current.push_back(&member.pace), current_ids.push_back(member.replica);
   }
   const bool probes = current.size() >= 2 && now_ms >= probes_from_ms_;
-  bool do_all_probes_doubt = probes;
+  bool do_all_links_seem_slow = probes;
   for (Member& member : members_) {
     const MemberState state = assess(member);
-    const bool is_probed = probes && state.can_succeed();
+    const bool is_probed = probes && state.can_take_over();
     member.probe.compare_with(is_probed ? current_ids[current_ids[0] == member.replica ? 1 : 0] : Id{});
-    if (state.can_succeed() && !member.probe.is_in_doubt()) do_all_probes_doubt = false;
-    std::vector<const Pace*> others{&pace_};
+    if (state.can_take_over() && !member.probe.seems_slow()) do_all_links_seem_slow = false;
+    std::vector<const LagTracker*> others{&pace_};
     std::ranges::remove_copy(current, std::back_inserter(others), &member.pace);
-    const Slowness verdict = member.pace.judge(others, patience_.slow_ms());
-    if (verdict != Slowness::kNone) {
-      if (std::exchange(member.slowness, verdict) == Slowness::kNone) {
-        spdlog::warn("replica_slow replica={} cause={}", member.replica.uuid(), to_string(verdict));
+    const Slowness detected = member.pace.detect_slowness(others, timeouts_.slow_ms());
+    if (detected != Slowness::kNone) {
+      if (std::exchange(member.slowness, detected) == Slowness::kNone) {
+        spdlog::warn("replica_slow replica={} cause={}", member.replica.uuid(), to_string(detected));
         member.removals = std::max(member.removals, kRemovalsWithoutProbation) + (state.is_in_sync ? 0 : 1);
       }
       member.slow_ms = now_ms;
     } else if (member.pace.is_late()) {
       if (member.slowness != Slowness::kNone) member.slow_ms = now_ms;
-    } else if (now_ms - member.slow_ms >= std::max(probation_ms(member), patience_.stall_ms())) {
+    } else if (now_ms - member.slow_ms >= std::max(probation_ms(member), timeouts_.stall_ms())) {
       member.slowness = Slowness::kNone;
     }
     const bool is_slow = member.slowness != Slowness::kNone || (others.size() >= 2 && member.pace.has_choked_link());
     member.peer.set_slow(is_slow);
     term_.commits.set_slow(state.peer.voter, is_slow);
   }
-  if (!pace_.judge_uplink(current, do_all_probes_doubt, term_.client_bytes.exchange(0), patience_.slow_ms()))
-    return pace_.judge(current, patience_.slow_ms());
-  probes_from_ms_ = now_ms + patience_.probation_max_ms();
+  if (!pace_.detect_slow_uplink(current, do_all_links_seem_slow, term_.client_bytes.exchange(0), timeouts_.slow_ms()))
+    return pace_.detect_slowness(current, timeouts_.slow_ms());
+  probes_from_ms_ = now_ms + timeouts_.probation_max_ms();
   return Slowness::kLink;
 }
 
@@ -234,8 +234,8 @@ void Membership::plan_chain(const SetGoal& goal, bool may_act) {
   std::vector<ChainPlanner::Secondary> fit;
   for (const Member& member : members_) {
     const MemberState state = assess(member);
-    const Pace& pace = member.pace;
-    if (state.can_succeed() && (state.follower.features & kLinkChain) && !pace.is_suspect()) {
+    const LagTracker& pace = member.pace;
+    if (state.can_take_over() && (state.follower.features & kLinkChain) && !pace.is_suspect()) {
       fit.push_back({state.peer.voter, pace.transit(), pace.delivered_bytes(),
                      term_.uploads.bytes_from(goal.find(member.replica)->host), pace.is_behind(), pace.is_late(),
                      state.follower.progressed_ms});
@@ -250,14 +250,14 @@ void Membership::plan_chain(const SetGoal& goal, bool may_act) {
 }
 
 // Decided here, because every other thread of the primary may hang with the disk.
-bool Membership::should_abdicate(const VoterState& voter) const {
-  if (term_.context.copy.tree().erasure().is_erased()) return true;  // it would answer that files are not there
+bool Membership::should_resign(const VoterState& voter) const {
+  if (term_.context.copy.tree().metadata_watch().is_erased()) return true;  // it would answer that files are not there
   // The election finds the best copy. If that is this one, the new term gives it a position to heal others from.
-  const bool may_restart = term_.context.disk.is_ok() && boottime_ms() - voter.elected_ms > patience_.stall_ms();
-  const auto can_succeed = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_succeed(); };
-  if (may_restart && !term_.is_sound() && std::ranges::none_of(members_, can_succeed)) return true;
+  const bool may_restart = term_.context.disk.is_ok() && boottime_ms() - voter.elected_ms > timeouts_.stall_ms();
+  const auto can_take_over = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_take_over(); };
+  if (may_restart && !term_.is_intact() && std::ranges::none_of(members_, can_take_over)) return true;
   const bool has_hung =
-      hangs(boottime_ms() - term_.sequencer.disk_wait_ms(), disk_worked_ms_, patience_.disk_hang_ms());
+      hangs(boottime_ms() - term_.sequencer.disk_wait_ms(), disk_worked_ms_, timeouts_.disk_hang_ms());
   if (voter.can_store && term_.context.disk.is_ok() && !has_hung) return false;
   return std::ranges::any_of(members_, [this](const Member& member) REQUIRES(mutex_) {
     const MemberState state = assess(member);
@@ -272,18 +272,18 @@ Id Membership::best_successor() const {
 }
 
 Id Membership::successor_among(const SetGoal& goal) const {
-  Id yielded, second_best;
+  Id stepped_down, second_best;
   for (const Member& member : members_) {
     const MemberState state = assess(member);
-    if (!state.can_succeed()) continue;
+    if (!state.can_take_over()) continue;
     if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone && !state.reads_slowly &&
         !state.peer.is_provisional) {
-      if (!term_.context.reach.has_yielded(state.peer.voter)) return state.peer.voter;
-      if (yielded.is_none()) yielded = state.peer.voter;
+      if (!term_.context.reach.has_stepped_down(state.peer.voter)) return state.peer.voter;
+      if (stepped_down.is_none()) stepped_down = state.peer.voter;
     }
     if (second_best.is_none() || !state.peer.is_provisional) second_best = state.peer.voter;
   }
-  return yielded.is_none() ? second_best : yielded;
+  return stepped_down.is_none() ? second_best : stepped_down;
 }
 
 void Membership::follow_map(const SetGoal& goal) {
@@ -304,7 +304,7 @@ void Membership::follow_map(const SetGoal& goal) {
 }
 
 bool Membership::step(const SetGoal& goal) {
-  SetFacts facts{{}, reachable_, term_.context.copy.quarantine().has_open_dispute() || term_.owes_comparison.load()};
+  SetFacts facts{{}, reachable_, term_.context.copy.quarantine().has_unrepaired() || term_.needs_comparison.load()};
   std::vector<Id> joining;
   std::vector<MemberState> states;
   states.reserve(members_.size());
@@ -312,22 +312,24 @@ bool Membership::step(const SetGoal& goal) {
     const MemberState& state = states.emplace_back(assess(member));
     const Id& voter = state.peer.voter;
     if (state.is_in_sync) {
-      const bool may_be_better = state.health == Health::kNeedsHeal && !term_.is_sound();
+      const bool may_be_better = state.health == Health::kNeedsHeal && !term_.is_intact();
       facts.health[voter] = may_be_better ? Health::kPending : state.health;
     } else if (may_join(member, state) && (state.follower.is_awaited || term_.commits.begin_awaiting(voter))) {
       facts.health[voter] = state.health;
       joining.push_back(voter);
     }
   }
-  const auto keeps_up = [](const MemberState& each) { return each.can_succeed() && each.slowness == Slowness::kNone; };
+  const auto keeps_up = [](const MemberState& each) {
+    return each.can_take_over() && each.slowness == Slowness::kNone;
+  };
   const bool can_spare_slow = std::ranges::count_if(states, keeps_up) + 1 >= stored_.min_in_sync;
   for (const MemberState& each : states)
-    if (can_spare_slow && each.can_succeed() && !keeps_up(each)) facts.health[each.peer.voter] = Health::kFailed;
-  if (!settle_dispute(states, facts)) return false;
+    if (can_spare_slow && each.can_take_over() && !keeps_up(each)) facts.health[each.peer.voter] = Health::kFailed;
+  if (!settle_conflict(states, facts)) return false;
   term_.commits.set_awaited(stored_, joining);
   auto state = states.begin();
   for (Member& member : members_) note_changes(member, *state++);
-  recall_provisional(states);
+  request_second_heals(states);
 
   const auto is_full = [](const MemberState& each) { return each.is_in_sync && each.peer.is_full; };
   const auto is_usable = [&](const MemberState& each) {
@@ -345,37 +347,40 @@ bool Membership::step(const SetGoal& goal) {
 }
 
 // One at a time, and only while the set serves without it.
-void Membership::recall_provisional(std::span<const MemberState> states) {
-  const auto stays = [](const MemberState& each) { return each.can_succeed() && !each.peer.is_recalled; };
+void Membership::request_second_heals(std::span<const MemberState> states) {
+  const auto stays = [](const MemberState& each) {
+    return each.can_take_over() && !each.peer.is_second_heal_requested;
+  };
   auto state = states.begin();
   for (Member& member : members_) {
     const MemberState& own = *state++;
     const auto others = std::ranges::count_if(states, stays) - (stays(own) ? 1 : 0);
-    if (!own.peer.is_provisional || own.peer.is_recalled || others + 1 < stored_.min_in_sync) continue;
-    member.is_excused = true;
-    return member.peer.recall();
+    if (!own.peer.is_provisional || own.peer.is_second_heal_requested || others + 1 < stored_.min_in_sync) continue;
+    member.is_removal_planned = true;
+    return member.peer.request_second_heal();
   }
 }
 
 // Those that have refused an update stay in sync, and so unhealed, until it is known that they have lost.
-bool Membership::settle_dispute(std::span<const MemberState> states, SetFacts& facts) {
-  std::vector<Juror> jurors;
+bool Membership::settle_conflict(std::span<const MemberState> states, SetFacts& facts) {
+  std::vector<ConflictVote> votes;
   for (const MemberState& state : states) {
     if (!state.is_in_sync) continue;
-    jurors.push_back({state.peer.voter, state.health == Health::kNeedsHeal ? state.peer.refusal : std::nullopt,
-                      state.follower.report.applied, state.health < Health::kPending});
+    votes.push_back({state.peer.voter, state.health == Health::kNeedsHeal ? state.peer.refusal : std::nullopt,
+                     state.follower.report.applied, state.health < Health::kPending});
   }
-  const std::optional<Verdict> verdict = judge_dispute(jurors);
-  if (!verdict) return true;
-  if (verdict->loser == Verdict::Loser::kPrimary) {
+  const std::optional<ConflictOutcome> detected = resolve_conflict(votes);
+  if (!detected) return true;
+  if (detected->loser == ConflictOutcome::Loser::kPrimary) {
     term_.sequencer.cut();
-    defeat_ = {verdict->successor, items_after(term_.context.copy.buffer(), verdict->position)};
+    lost_conflict_ = {detected->successor, items_after(term_.context.copy.buffer(), detected->position)};
     term_.context.review_role();
     return false;
   }
-  for (const Juror& juror : jurors) {
-    if (juror.refusal && (verdict->loser == Verdict::Loser::kUndecided || juror.refusal->position != verdict->position))
-      facts.health[juror.voter] = Health::kPending;
+  for (const ConflictVote& vote : votes) {
+    if (vote.refusal &&
+        (detected->loser == ConflictOutcome::Loser::kUndecided || vote.refusal->position != detected->position))
+      facts.health[vote.voter] = Health::kPending;
   }
   return true;
 }
@@ -396,15 +401,16 @@ void Membership::propose(const SetGoal& goal, const SetFacts& facts) {
 
 void Membership::note_changes(Member& member, const MemberState& state) {
   const int64_t now_ms = boottime_ms();
-  if (state.is_in_sync && member.in_sync_since_ms == 0) member.in_sync_since_ms = now_ms, member.is_excused = false;
-  if (state.in_sync_for_ms >= patience_.stable_ms() && member.slowness == Slowness::kNone) member.removals = 0;
+  if (state.is_in_sync && member.in_sync_since_ms == 0)
+    member.in_sync_since_ms = now_ms, member.is_removal_planned = false;
+  if (state.in_sync_for_ms >= timeouts_.stable_ms() && member.slowness == Slowness::kNone) member.removals = 0;
   if (!state.is_in_sync && std::exchange(member.in_sync_since_ms, 0) != 0) {
     const bool was_orderly =
         state.follower.report.is_stopping != 0 || state.peer.phase == PeerState::Phase::kUnavailable;
     spdlog::log(was_orderly ? spdlog::level::info : spdlog::level::warn, "replica_removed replica={} orderly={}",
                 member.replica.uuid(), was_orderly);
     member.removed_ms = now_ms;
-    if (!member.is_excused && !was_orderly && !state.peer.refusal) ++member.removals;
+    if (!member.is_removal_planned && !was_orderly && !state.peer.refusal) ++member.removals;
     member.peer.wake();
   }
   // After a long silence TCP would take as long again to send once more.
@@ -412,8 +418,8 @@ void Membership::note_changes(Member& member, const MemberState& state) {
   const bool was_reachable = std::exchange(member.was_reachable, is_reachable);
   if (is_reachable && !was_reachable) member.peer.wake();
   const int64_t quiet_ms = now_ms - std::max(state.follower.reported_ms, state.peer.phase_began_ms);
-  const bool is_lost = is_reachable ? hangs(now_ms - quiet_ms, member.disk_worked_ms, patience_.stall_ms())
-                                    : quiet_ms > patience_.silence_ms;
+  const bool is_lost = is_reachable ? hangs(now_ms - quiet_ms, member.disk_worked_ms, timeouts_.stall_ms())
+                                    : quiet_ms > timeouts_.silence_ms;
   if (state.follower.is_streaming && is_lost) member.peer.reconnect();
   watch_heal(member, state.peer);
 }
@@ -424,14 +430,14 @@ void Membership::watch_heal(Member& member, const PeerState& peer) const {
   const HealProgress& progress = *peer.heal.progress;
   const uint64_t work = progress.items_done.load() + progress.bytes_read.load() + progress.round.load();
   if (std::exchange(member.heal_work, work) != work) member.heal_moved_ms = boottime_ms();
-  if (boottime_ms() - std::max(member.heal_moved_ms, peer.phase_began_ms) > kHealStallHangs * patience_.disk_hang_ms())
+  if (boottime_ms() - std::max(member.heal_moved_ms, peer.phase_began_ms) > kHealStallHangs * timeouts_.disk_hang_ms())
     member.peer.reconnect();
 }
 
 bool Membership::may_join(const Member& member, const MemberState& state) const {
   const Report& report = state.follower.report;
   const bool was_just_removed = member.in_sync_since_ms != 0;
-  if (was_just_removed || state.health < Health::kPending || !term_.is_sound()) return false;
+  if (was_just_removed || state.health < Health::kPending || !term_.is_intact()) return false;
   if (state.peer.phase != PeerState::Phase::kStreaming || report.checkpointed < state.peer.join_checkpoint)
     return false;
   if (!term_.commits.is_serving()) return true;
@@ -441,14 +447,14 @@ bool Membership::may_join(const Member& member, const MemberState& state) const 
 }
 
 bool Membership::lacks_minimum() const {
-  const auto is_current = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_succeed(); };
+  const auto is_current = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_take_over(); };
   return std::ranges::count_if(members_, is_current) + 1 < stored_.min_in_sync;
 }
 
 int64_t Membership::probation_ms(const Member& member) const {
   if (member.removals <= kRemovalsWithoutProbation) return 0;
   const unsigned doublings = std::min(member.removals - kRemovalsWithoutProbation - 1, 16U);
-  return std::min(patience_.stall_ms() << doublings, patience_.probation_max_ms());
+  return std::min(timeouts_.stall_ms() << doublings, timeouts_.probation_max_ms());
 }
 
 MemberState Membership::assess(const Member& member) const {
@@ -461,7 +467,7 @@ MemberState Membership::assess(const Member& member) const {
   state.slowness = member.slowness;
   state.was_slow = member.slow_ms != 0 || member.read_slowly_ms != 0;
   state.reads_slowly =
-      member.read_slowly_ms != 0 && boottime_ms() - member.read_slowly_ms < patience_.slow_hand_overs_ms();
+      member.read_slowly_ms != 0 && boottime_ms() - member.read_slowly_ms < timeouts_.slow_hand_overs_ms();
   state.wait_ms = member.pace.wait_ms();
   return state;
 }
@@ -474,13 +480,13 @@ Health Membership::health_of(const Member& member, const MemberState& state) con
 
   const int64_t now_ms = boottime_ms();
   const bool is_silent =
-      std::ranges::count(reachable_, state.peer.voter) == 0 && now_ms - follower.reported_ms > patience_.silence_ms;
+      std::ranges::count(reachable_, state.peer.voter) == 0 && now_ms - follower.reported_ms > timeouts_.silence_ms;
   // A disk that works explains nothing of a stream that is lost.
   const int64_t worked_ms = follower.is_streaming ? member.disk_worked_ms : 0;
-  const bool is_stuck = hangs(std::max(follower.progressed_ms, watching_since_ms_), worked_ms, patience_.stall_ms()) ||
+  const bool is_stuck = hangs(std::max(follower.progressed_ms, watching_since_ms_), worked_ms, timeouts_.stall_ms()) ||
                         (is_stalled(follower) && term_.context.paths.broken_port() == member.replica);
   const bool has_hung =
-      hangs(std::max(follower.disk_moved_ms, watching_since_ms_), worked_ms, patience_.disk_hang_ms());
+      hangs(std::max(follower.disk_moved_ms, watching_since_ms_), worked_ms, timeouts_.disk_hang_ms());
   if (is_silent || is_stuck || has_hung) return Health::kFailed;
 
   if (!follower.is_streaming || !follower.is_awaited || follower.reported_ms == 0) return Health::kPending;

@@ -10,7 +10,7 @@
 #include "brick/base/mutex.h"
 #include "brick/replica/net/link_probe.h"
 #include "brick/replica/role/chain_planner.h"
-#include "brick/replica/role/pace.h"
+#include "brick/replica/role/lag_tracker.h"
 #include "brick/replica/role/peer.h"
 
 namespace voldfs::replica {
@@ -24,14 +24,14 @@ struct MemberState {
   int64_t in_sync_for_ms = 0;
   Slowness slowness = Slowness::kNone;  // why it is kept out, or would be if the set could do without it
   bool was_slow = false;                // ever in this term, in reading too
-  bool reads_slowly = false;            // now, or within Patience::slow_hand_overs_ms()
+  bool reads_slowly = false;            // now, or within Timeouts::slow_hand_overs_ms()
   int64_t wait_ms = 0;                  // of its oldest work
 
-  bool can_succeed() const { return is_in_sync && health == Health::kCurrent; }
+  bool can_take_over() const { return is_in_sync && health == Health::kCurrent; }
 };
 
 // Secondaries have refused an update, and the primary's copy is the damaged one.
-struct Defeat {
+struct LostConflict {
   Id successor;
   std::vector<Item> items;  // of the update
 };
@@ -53,7 +53,7 @@ class Membership {
   void wake() { thread_.notify(); }
   void retry_heals();
   // The voter is about to leave for a repair, which does not count towards a probation.
-  void excuse(const Id& voter);
+  void expect_removal(const Id& voter);
   // Until more replicas are in sync again.
   void lower_minimum(uint32_t min_in_sync);
   void note_scrubbed();
@@ -66,24 +66,24 @@ class Membership {
   // with an ordinary error. None: there is no such.
   Id indispensable_full_member() const;
   // After a defeat the stream is cut, and the term has to end.
-  std::optional<Defeat> defeat() const;
+  std::optional<LostConflict> lost_conflict() const;
 
  private:
   struct Member {
-    Member(Term& term, const Id& id, std::function<void()> news, std::function<bool()> has_spare)
-        : replica(id), peer(term, id, std::move(news), std::move(has_spare)), probe(term.context.dial, id) {}
+    Member(Term& term, const Id& id, std::function<void()> on_change, std::function<bool()> has_spare)
+        : replica(id), peer(term, id, std::move(on_change), std::move(has_spare)), probe(term.context.dial, id) {}
 
     const Id replica;
     Peer peer;
     LinkProbe probe;
     int64_t in_sync_since_ms = 0;  // 0: it is not
     int64_t removed_ms = 0;
-    unsigned removals = 0;    // since it was last stable
-    bool is_excused = false;  // until it is in sync again
+    unsigned removals = 0;            // since it was last stable
+    bool is_removal_planned = false;  // until it is in sync again
     bool was_reachable = false;
     uint64_t heal_work = 0;
     int64_t heal_moved_ms = 0;
-    Pace pace;
+    LagTracker pace;
     int64_t disk_worked_ms = 0;  // when its disk last completed requests as a sound one does
     int64_t read_slowly_ms = 0;  // when its disk last did; 0: never
     Slowness slowness = Slowness::kNone;
@@ -93,12 +93,12 @@ class Membership {
   void run();
   bool has_promotable_member() const;
   bool step(const SetGoal& goal) REQUIRES(mutex_);  // whether a replica is about to join
-  bool settle_dispute(std::span<const MemberState> states, SetFacts& facts)
+  bool settle_conflict(std::span<const MemberState> states, SetFacts& facts)
       REQUIRES(mutex_);  // false: the primary has lost
   void watch_disks() REQUIRES(mutex_);
-  void recall_provisional(std::span<const MemberState> states) REQUIRES(mutex_);
-  bool should_abdicate(const VoterState& voter) const REQUIRES(mutex_);
-  void abdicate(Slowness cause, const SetGoal& goal) REQUIRES(mutex_);
+  void request_second_heals(std::span<const MemberState> states) REQUIRES(mutex_);
+  bool should_resign(const VoterState& voter) const REQUIRES(mutex_);
+  void resign(Slowness cause, const SetGoal& goal) REQUIRES(mutex_);
   Slowness judge_paces() REQUIRES(mutex_);                                // returns the verdict on the primary
   bool is_stalled(const FollowerState& follower) const REQUIRES(mutex_);  // for long enough to suspect the network
   bool has_broken_port() REQUIRES(mutex_);      // whether the stream stalls because this replica loses large frames
@@ -115,7 +115,7 @@ class Membership {
   void propose(const SetGoal& goal, const SetFacts& facts) REQUIRES(mutex_);
 
   Term& term_;
-  const Patience patience_;
+  const Timeouts timeouts_;
   std::atomic<bool> is_scrubbed_{false};
 
   mutable Mutex<LockLevel::kRole> mutex_;
@@ -123,13 +123,13 @@ class Membership {
   View stored_ GUARDED_BY(mutex_);
   std::vector<Id> reachable_ GUARDED_BY(mutex_);
   int64_t watching_since_ms_ GUARDED_BY(mutex_);
-  Pace pace_ GUARDED_BY(mutex_);
+  LagTracker pace_ GUARDED_BY(mutex_);
   ChainPlanner chain_ GUARDED_BY(mutex_);
   int64_t disk_worked_ms_ GUARDED_BY(mutex_) = 0;    // as in Member
   int64_t probes_from_ms_ GUARDED_BY(mutex_) = 0;    // they rest if the primary stays on a slow link
   uint32_t lowered_minimum_ GUARDED_BY(mutex_) = 0;  // 0: none was asked for
   Id full_member_ GUARDED_BY(mutex_);
-  std::optional<Defeat> defeat_ GUARDED_BY(mutex_);
+  std::optional<LostConflict> lost_conflict_ GUARDED_BY(mutex_);
   BackgroundThread thread_;
 };
 

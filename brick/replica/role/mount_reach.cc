@@ -10,8 +10,8 @@
 namespace voldfs::replica {
 namespace {
 
-constexpr uint64_t kReportHasYielded = 1;
-constexpr int kYieldsInARowMax = 3;  // other hand-overs, as to a full replica, may bring the role back
+constexpr uint64_t kReportHasSteppedDown = 1;
+constexpr int kStepDownsInARowMax = 3;  // other hand-overs, as to a full replica, may bring the role back
 
 // Mounts on the servers use the replicas' own network, so they follow the role wherever it goes.
 size_t hosts_at_stake(const std::map<Id, std::string>& heard, std::span<const AddressList> servers) {
@@ -26,13 +26,13 @@ size_t hosts_at_stake(const std::map<Id, std::string>& heard, std::span<const Ad
 }  // namespace
 
 std::vector<std::byte> MountReach::report() const {
-  bool has_yielded = own_.misses_mounts();
+  bool has_stepped_down = own_.misses_mounts();
   {
     const MutexLock lock(mutex_);
-    has_yielded |= has_yielded_within(patience_.yield_mark_ms());
+    has_stepped_down |= has_stepped_down_within(timeouts_.step_down_notice_ms());
   }
   std::vector<std::byte> bytes;
-  encoding::put(bytes, has_yielded ? kReportHasYielded : uint64_t{0});
+  encoding::put(bytes, has_stepped_down ? kReportHasSteppedDown : uint64_t{0});
   for (const Searcher& searcher : own_.mounts()) encoding::put(bytes, searcher);
   return bytes;
 }
@@ -40,7 +40,7 @@ std::vector<std::byte> MountReach::report() const {
 void MountReach::take_report(const Id& from, std::span<const std::byte> bytes) {
   uint64_t flags = 0;
   if (!encoding::take(bytes, flags) || bytes.size() % sizeof(Searcher) != 0) return;
-  Heard heard{boottime_ms(), (flags & kReportHasYielded) != 0};
+  Heard heard{boottime_ms(), (flags & kReportHasSteppedDown) != 0};
   for (Searcher searcher; encoding::take(bytes, searcher);) heard.searchers.push_back(searcher);
   const MutexLock lock(mutex_);
   std::erase_if(reports_, [this](const auto& each) REQUIRES(mutex_) { return fresh_report(each.first) == nullptr; });
@@ -49,12 +49,12 @@ void MountReach::take_report(const Id& from, std::span<const std::byte> bytes) {
 
 const MountReach::Heard* MountReach::fresh_report(const Id& voter) const {
   const auto found = reports_.find(voter);
-  const bool is_fresh = found != reports_.end() && boottime_ms() - found->second.at_ms < patience_.silence_ms;
+  const bool is_fresh = found != reports_.end() && boottime_ms() - found->second.at_ms < timeouts_.silence_ms;
   return is_fresh ? &found->second : nullptr;
 }
 
-bool MountReach::has_yielded_within(int64_t period_ms) const {
-  return yielded_ms_ && boottime_ms() - *yielded_ms_ < period_ms;
+bool MountReach::has_stepped_down_within(int64_t period_ms) const {
+  return stepped_down_ms_ && boottime_ms() - *stepped_down_ms_ < period_ms;
 }
 
 bool MountReach::is_searching(const Id& client) const {
@@ -70,10 +70,10 @@ bool MountReach::is_any_searching_elsewhere() const {
   return std::ranges::any_of(reports_, [](const auto& each) { return !each.second.searchers.empty(); });
 }
 
-bool MountReach::has_yielded(const Id& voter) const {
+bool MountReach::has_stepped_down(const Id& voter) const {
   const MutexLock lock(mutex_);
   const Heard* const heard = fresh_report(voter);
-  return heard != nullptr && heard->has_yielded;
+  return heard != nullptr && heard->has_stepped_down;
 }
 
 std::optional<MountReach::Successor> MountReach::better_reached(std::span<const Id> candidates,
@@ -83,9 +83,10 @@ std::optional<MountReach::Successor> MountReach::better_reached(std::span<const 
   for (const Searcher& searcher : own_.mounts()) asking_here.insert(searcher.client);
   const size_t served = hosts_at_stake(heard, servers);
   std::optional<Successor> best;
-  bool has_best_yielded = false;
+  bool has_best_stepped_down = false;
   const MutexLock lock(mutex_);
-  if (yields_in_a_row_ >= kYieldsInARowMax && has_yielded_within(patience_.stable_ms())) return std::nullopt;
+  if (step_downs_in_a_row_ >= kStepDownsInARowMax && has_stepped_down_within(timeouts_.stable_ms()))
+    return std::nullopt;
   for (const Id& voter : candidates) {
     const Heard* const report = fresh_report(voter);
     if (report == nullptr) continue;
@@ -99,19 +100,20 @@ std::optional<MountReach::Successor> MountReach::better_reached(std::span<const 
     successor.hosts = hosts.size();
     if (successor.hosts <= served) continue;
     // One host never brings the role back to where it has left, and several do so slowly.
-    if (report->has_yielded && (successor.hosts == 1 || has_yielded_within(patience_.stable_ms()))) continue;
-    if (best && std::pair(successor.hosts, !report->has_yielded) <= std::pair(best->hosts, !has_best_yielded)) continue;
+    if (report->has_stepped_down && (successor.hosts == 1 || has_stepped_down_within(timeouts_.stable_ms()))) continue;
+    if (best && std::pair(successor.hosts, !report->has_stepped_down) <= std::pair(best->hosts, !has_best_stepped_down))
+      continue;
     best = std::move(successor);
-    has_best_yielded = report->has_yielded;
+    has_best_stepped_down = report->has_stepped_down;
   }
   return best;
 }
 
-void MountReach::yield_to(Successor successor) {
+void MountReach::step_down_for(Successor successor) {
   own_.miss(std::move(successor.mounts));
   const MutexLock lock(mutex_);
-  yields_in_a_row_ = has_yielded_within(patience_.stable_ms()) ? yields_in_a_row_ + 1 : 1;
-  yielded_ms_ = boottime_ms();
+  step_downs_in_a_row_ = has_stepped_down_within(timeouts_.stable_ms()) ? step_downs_in_a_row_ + 1 : 1;
+  stepped_down_ms_ = boottime_ms();
 }
 
 }  // namespace voldfs::replica

@@ -12,10 +12,10 @@
 
 namespace voldfs::replica {
 
-Peer::Peer(Term& term, const Id& replica, std::function<void()> news, std::function<bool()> has_spare)
+Peer::Peer(Term& term, const Id& replica, std::function<void()> on_change, std::function<bool()> has_spare)
     : term_(term),
       replica_(replica),
-      news_(std::move(news)),
+      on_change_(std::move(on_change)),
       has_spare_(std::move(has_spare)),
       opener_(term),
       state_{replica} {
@@ -32,10 +32,10 @@ void Peer::stop() {
   opener_.cancel();
 }
 
-void Peer::recall() {
+void Peer::request_second_heal() {
   {
     const MutexLock lock(mutex_);
-    if (!state_.is_provisional || std::exchange(state_.is_recalled, true)) return;
+    if (!state_.is_provisional || std::exchange(state_.is_second_heal_requested, true)) return;
   }
   reconnect();
   wake();
@@ -46,7 +46,7 @@ void Peer::release_deferred() {
   if (!std::exchange(holds_deferred_, false)) return;
   {
     const MutexLock lock(mutex_);
-    state_.is_recalled = true;
+    state_.is_second_heal_requested = true;
   }
   term_.deferred.release();
 }
@@ -60,7 +60,7 @@ void Peer::run() {
 }
 
 int64_t Peer::attempt() {
-  if (const PeerState own = state(); own.is_recalled) {
+  if (const PeerState own = state(); own.is_second_heal_requested) {
     detach();
     if (!term_.commits.follower(own.voter).is_awaited) release_deferred();
   }
@@ -94,17 +94,17 @@ int64_t Peer::attempt() {
     enter(PeerState::Phase::kUnavailable);
     return next_redial_ms();
   }
-  if (greeting.condition == Condition::kExact && !refusal && !state().is_recalled) {
+  if (greeting.condition == Condition::kExact && !refusal && !state().is_second_heal_requested) {
     if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) return stream(*opened, *cursor);
   }
   opened->link.reset();
   // An erased primary cannot heal, so it has to know of the erasure before it removes a replica for a heal.
-  if (term_.context.copy.tree().erasure().finds_erased()) return next_redial_ms();
+  if (term_.context.copy.tree().metadata_watch().check_erased()) return next_redial_ms();
   enter(PeerState::Phase::kNeedsHeal);
   // It is awaited until a stored view excludes it, and not again before it streams.
   if (term_.commits.follower(voter).is_awaited) return kRedialLastMs;
   release_deferred();
-  if (gives_way_to_provisional()) return kRoleTickMs;
+  if (waits_for_provisional()) return kRoleTickMs;
   std::unique_lock turn(term_.healing, std::defer_lock);
   const bool may_heal =
       greeting.condition == Condition::kUnusable || turn.try_lock() || may_heal_out_of_turn(greeting.position);
@@ -112,21 +112,21 @@ int64_t Peer::attempt() {
 }
 
 // This heal would take the disks from the set's start, and from the sessions that all mounts then open at once.
-bool Peer::gives_way_to_provisional() const {
-  return term_.deferred.is_held() && boottime_ms() - state().phase_began_ms < term_.context.patience.stall_ms();
+bool Peer::waits_for_provisional() const {
+  return term_.deferred.is_held() && boottime_ms() - state().phase_began_ms < term_.context.timeouts.stall_ms();
 }
 
 // The rules are those of tests/models/blackout.pml. Only a set that can spare a replica could heal it a second time.
 bool Peer::may_defer(const OpenLink& opened) const {
   const View& first = term_.first_view;
-  return term_.follows_blackout && first.is_in_sync(opened.link->peer()) && !term_.commits.may_have_served() &&
+  return term_.follows_total_power_loss && first.is_in_sync(opened.link->peer()) && !term_.commits.may_have_served() &&
          opened.greeting.may_defer != 0 && opened.greeting.condition != Condition::kUnusable &&
          goal_of(*term_.context.directory).data_replicas() > first.min_in_sync;
 }
 
 // The other heal is a long one, and this one is short.
 bool Peer::may_heal_out_of_turn(Position position) const {
-  if (boottime_ms() - state().phase_began_ms < term_.context.patience.slow_ms()) return false;
+  if (boottime_ms() - state().phase_began_ms < term_.context.timeouts.slow_ms()) return false;
   return term_.commits.flushed() <= position.index + kShortHealRecords;
 }
 
@@ -140,7 +140,7 @@ int64_t Peer::stream(const OpenLink& opened, ResendBuffer::Cursor cursor) {
     state_.join_checkpoint = checkpoint;
   }
   enter(PeerState::Phase::kStreaming);
-  const Error end = send_stream(link, cursor, term_.context.copy.buffer(), term_.commits, news_);
+  const Error end = send_stream(link, cursor, term_.context.copy.buffer(), term_.commits, on_change_);
   link.shut_down();
   spdlog::info("stream_ended replica={} error={}", replica_.uuid(), end.code);
   const FollowerState follower = term_.commits.follower(link.peer());
@@ -160,7 +160,7 @@ void Peer::detach() {
 
 int64_t Peer::try_heal(const Id& voter) {
   LocalCopy& copy = term_.context.copy;
-  if (!term_.is_sound()) return kRedialLastMs;  // the term is about to end
+  if (!term_.is_intact()) return kRedialLastMs;  // the term is about to end
   const VoterState votes = term_.context.voter.state();
   CHECK(!term_.lasts_in(votes) || !votes.led->is_in_sync(voter));  // DIRECTION
   const auto opened = opener_.open(replica_, LinkKind::kHeal);
@@ -190,7 +190,7 @@ int64_t Peer::try_heal(const Id& voter) {
     state_.is_promotable = healed.has_value();
     if (healed) ++state_.heals;
     holds_deferred_ = host.has_deferred();
-    if (healed || holds_deferred_) state_.is_provisional = holds_deferred_, state_.is_recalled = !healed;
+    if (healed || holds_deferred_) state_.is_provisional = holds_deferred_, state_.is_second_heal_requested = !healed;
   }
   if (!healed) {
     spdlog::warn("heal_failed replica={} reason=\"{}\"", replica_.uuid(), healed.error());
@@ -213,7 +213,7 @@ void Peer::enter(PeerState::Phase phase) {
     if (std::exchange(state_.phase, phase) == phase) return;
     state_.phase_began_ms = boottime_ms();
   }
-  news_();
+  on_change_();
 }
 
 int64_t Peer::next_redial_ms() { return std::exchange(redial_ms_, std::min(2 * redial_ms_, kRedialLastMs)); }

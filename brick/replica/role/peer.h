@@ -8,7 +8,7 @@
 #include "brick/base/background_thread.h"
 #include "brick/base/mutex.h"
 #include "brick/replica/heal/heal_source.h"
-#include "brick/replica/role/dispute.h"
+#include "brick/replica/role/update_conflict.h"
 #include "brick/replica/role/link_opener.h"
 
 namespace voldfs::replica {
@@ -26,13 +26,13 @@ struct PeerState {
   Id voter{};  // none: it has not answered yet
   Phase phase = Phase::kAway;
   int64_t phase_began_ms = 0;
-  bool is_full = false;              // it needs the heal because its disk had no room for an update
-  bool is_promotable = false;        // it answers, and has a whole copy, which may be outdated
-  bool is_provisional = false;       // a heal has deferred data, and no other one has ended since
-  bool is_recalled = false;          // so it streams no more before that
-  Position join_checkpoint{};        // that it must complete before it joins
-  std::optional<Refusal> refusal{};  // by its last greeting
-  uint64_t streams = 0;              // that have begun
+  bool is_full = false;                   // it needs the heal because its disk had no room for an update
+  bool is_promotable = false;             // it answers, and has a whole copy, which may be outdated
+  bool is_provisional = false;            // a heal has deferred data, and no other one has ended since
+  bool is_second_heal_requested = false;  // so it streams no more before that
+  Position join_checkpoint{};             // that it must complete before it joins
+  std::optional<Refusal> refusal{};       // by its last greeting
+  uint64_t streams = 0;                   // that have begun
   Heal heal{};
   uint64_t heals = 0, earlier_heals_sent_bytes = 0;
 };
@@ -41,8 +41,8 @@ struct PeerState {
 // waits until the replica is not awaited any more, and heals it. Any thread.
 class Peer {
  public:
-  // `news` is called when the view may have to change. `has_spare`: whether another secondary is promotable.
-  Peer(Term& term, const Id& replica, std::function<void()> news, std::function<bool()> has_spare);
+  // `on_change` is called when the view may have to change. `has_spare`: whether another secondary is promotable.
+  Peer(Term& term, const Id& replica, std::function<void()> on_change, std::function<bool()> has_spare);
   ~Peer() { stop(); }
   Peer(const Peer&) = delete;
   Peer& operator=(const Peer&) = delete;
@@ -53,7 +53,7 @@ class Peer {
   // Drops the connection, and makes a new one.
   void reconnect() { opener_.cut(); }
   // Has a provisional replica leave for its second heal.
-  void recall();
+  void request_second_heal();
   Transit transit() { return opener_.transit(); }
   // The heal of a slow replica does not slow the writers down.
   void set_slow(bool is_slow) { is_slow_ = is_slow; }
@@ -67,7 +67,7 @@ class Peer {
   int64_t stream(const OpenLink& opened, ResendBuffer::Cursor cursor);
   void detach();
   bool may_heal_out_of_turn(Position position) const;
-  bool gives_way_to_provisional() const;
+  bool waits_for_provisional() const;
   bool may_defer(const OpenLink& opened) const;
   void release_deferred();
   int64_t try_heal(const Id& voter);
@@ -76,7 +76,7 @@ class Peer {
 
   Term& term_;
   const Id replica_;
-  const std::function<void()> news_;
+  const std::function<void()> on_change_;
   const std::function<bool()> has_spare_;
   LinkOpener opener_;
   std::atomic<bool> has_stopped_{false}, is_slow_{false};

@@ -14,7 +14,8 @@ namespace {
 
 std::unique_ptr<NameSuspects> name_suspects_of(const Term& term) {
   auto dirty = term.context.copy.journal().dirty_at_power_cut();
-  if (!dirty || !term.follows_blackout || term.context.owed_scrub_at_start) return std::make_unique<NameSuspects>();
+  if (!dirty || !term.follows_total_power_loss || term.context.owed_scrub_at_start)
+    return std::make_unique<NameSuspects>();
   // A forced promotion may have lost any change.
   if (term.first_view.voters.size() == 1) return std::make_unique<NameSuspects>();
   return std::make_unique<NameSuspects>(std::move(*dirty), InodeKey{term.first_view.term, 0});
@@ -35,9 +36,9 @@ Primary::Primary(Context& context, const View& elected)
 DamageResponse::Hooks Primary::damage_hooks() {
   const auto hand_over = [this](const Id& successor, bool demands_heal) {
     demands_heal_ = demands_heal;
-    request_retirement({"its copy differs", successor});
+    request_step_down({"its copy differs", successor});
   };
-  return {[this](const Id& successor) { retire_abruptly("it has met damage", successor); }, hand_over,
+  return {[this](const Id& successor) { step_down_abruptly("it has met damage", successor); }, hand_over,
           [this] { with_server(&server::BrickServer::recall_all_grants); }};
 }
 
@@ -56,18 +57,18 @@ Explained<server::BrickServer*> Primary::start(server::BrickServerOptions option
   return server_.get();
 }
 
-void Primary::drain(const Retirement& retirement) {
+void Primary::drain(const StepDown& step_down) {
   checkpoint_thread_.stop();
-  withhold_replies();
+  block_replies();
   damage_.cancel();
-  if (retirement.is_abrupt) term_.sequencer.cut();
+  if (step_down.is_abrupt) term_.sequencer.cut();
   else stop_server();
   // Whoever lacks records afterwards has had no reply depend on them, and continues from the successor or is healed.
-  if (term_.lasts_in(context_.voter.state())) term_.commits.drain(context_.patience.silence_ms);
+  if (term_.lasts_in(context_.voter.state())) term_.commits.drain(context_.timeouts.silence_ms);
 }
 
 void Primary::stop() {
-  withhold_replies();
+  block_replies();
   checkpoint_thread_.join();
   damage_.cancel();
   verifier_.stop();
@@ -78,8 +79,9 @@ void Primary::stop() {
   }
   if (std::exchange(has_stopped_, true)) return;
   // Only now, so that the successor does not wait for this replica's disk. No heal begins before stop() has returned.
-  if (const auto defeat = membership_.defeat())
-    context_.copy.concede(defeat->items, "A change did not fit the other copies, and they have prevailed.");
+  if (const auto lost_conflict = membership_.lost_conflict())
+    context_.copy.accept_repair(lost_conflict->items,
+                                "A change did not fit the other copies, and they have prevailed.");
   if (demands_heal_) context_.copy.journal().demand_heal({});
 }
 
@@ -88,7 +90,7 @@ std::optional<MountReach::Successor> Primary::better_reached(bool assumes_all_fo
   const SetGoal goal = goal_of(*context_.directory);
   std::vector<Id> candidates;
   for (const MemberState& member : membership_.members())
-    if (member.can_succeed() && goal.stays(member.peer.voter)) candidates.push_back(member.peer.voter);
+    if (member.can_take_over() && goal.stays(member.peer.voter)) candidates.push_back(member.peer.voter);
   std::map<Id, std::string> heard;
   with_server([&](const server::BrickServer& server) { heard = server.heard_mounts(kMountSilenceMs); });
   if (assumes_all_follow)
@@ -96,54 +98,55 @@ std::optional<MountReach::Successor> Primary::better_reached(bool assumes_all_fo
   return context_.reach.better_reached(candidates, heard, context_.access.policy()->servers);
 }
 
-void Primary::yield_if_cut_off() {
+void Primary::step_down_if_cut_off() {
   const bool is_cut_off = better_reached(/*assumes_all_follow=*/true).has_value();
   const int64_t now_ms = boottime_ms();
   // After a pause of this process, it is not known what the mounts have done meanwhile.
   if (now_ms - std::exchange(cut_off_seen_ms_, is_cut_off ? now_ms : 0) > kMountSilenceMs) cut_off_since_ms_ = now_ms;
   if (!is_cut_off) return;
   with_server([](const server::BrickServer& server) { server.ask_for_path_tests(); });
-  if (now_ms - cut_off_since_ms_ < context_.patience.cut_off_ms()) return;
+  if (now_ms - cut_off_since_ms_ < context_.timeouts.cut_off_ms()) return;
   auto successor = better_reached(/*assumes_all_follow=*/false);
   if (!successor) return;
   spdlog::warn("primary_cut_off term={} hosts={} reason=\"their mounts reach another replica, but not this one\"",
                term(), successor->hosts);
-  const Retirement retirement{"its mounts do not reach it", successor->voter};
-  context_.reach.yield_to(std::move(*successor));
-  request_retirement(retirement);
+  const StepDown step_down{"its mounts do not reach it", successor->voter};
+  context_.reach.step_down_for(std::move(*successor));
+  request_step_down(step_down);
 }
 
 // A secondary that serves no reads has no evidence about its disk. So if another disk has been slow too, all may be.
-void Primary::yield_if_slow_to_read() {
+void Primary::step_down_if_slow_to_read() {
   if (!context_.disk_meter.load(boottime_ms()).reads_slowly || !is_serving()) return;
   const std::vector<MemberState> members = membership_.members();
   const Id successor = best_successor();
   const auto is_better = [&](const MemberState& member) {
-    return member.peer.voter == successor && member.can_succeed() && member.slowness == Slowness::kNone &&
+    return member.peer.voter == successor && member.can_take_over() && member.slowness == Slowness::kNone &&
            !member.peer.is_provisional && goal_of(*context_.directory).stays(successor) &&
-           !context_.reach.has_yielded(successor);
+           !context_.reach.has_stepped_down(successor);
   };
   if (std::ranges::any_of(members, &MemberState::reads_slowly) || std::ranges::none_of(members, is_better) ||
-      !context_.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, context_.patience.slow_hand_overs_ms()))
+      !context_.hand_overs.spend(HandOverCause::kSlowness, kSlowHandOversMax, context_.timeouts.slow_hand_overs_ms()))
     return;
   spdlog::warn("primary_reads_slowly term={} reason=\"its disk needs far longer for a read than a sound one\"", term());
-  request_retirement({"its disk is slow to read", successor});
+  request_step_down({"its disk is slow to read", successor});
 }
 
-std::optional<Retirement> Primary::due_retirement() const {
+std::optional<StepDown> Primary::due_step_down() const {
   const VoterState voter = context_.voter.state();
-  if (!term_.lasts_in(voter)) return Retirement{"deposed"};
-  if (context_.is_volume_stopping()) return Retirement{"the volume stops"};
-  if (const MutexLock lock(retirement_mutex_); requested_) return requested_;
-  if (const auto defeat = membership_.defeat()) return Retirement{"it is outvoted", defeat->successor, true};
+  if (!term_.lasts_in(voter)) return StepDown{"deposed"};
+  if (context_.is_volume_stopping()) return StepDown{"the volume stops"};
+  if (const MutexLock lock(step_down_mutex_); requested_) return requested_;
+  if (const auto lost_conflict = membership_.lost_conflict())
+    return StepDown{"it is outvoted", lost_conflict->successor, true};
   if (const Id full = membership_.indispensable_full_member(); !full.is_none())
-    return Retirement{"a secondary is full", full, true};
+    return StepDown{"a secondary is full", full, true};
 
-  const Patience& patience = context_.patience;
+  const Timeouts& timeouts = context_.timeouts;
   const std::vector<MemberState> members = membership_.members();  // first, so the successor is not of an older view
   const Id successor = best_successor();
   if (successor.is_none()) return std::nullopt;
-  if (!term_.is_sound()) return Retirement{"its disk has failed", successor, true};
+  if (!term_.is_intact()) return StepDown{"its disk has failed", successor, true};
 
   const SetGoal goal = goal_of(*context_.directory);
   if (voter.is_proposing || !has_all_in_sync(*voter.led, goal) || !goal.stays(successor)) return std::nullopt;
@@ -151,28 +154,28 @@ std::optional<Retirement> Primary::due_retirement() const {
   const auto is_behind = [&](const MemberState& each) { return !each.is_in_sync && goal.stays(each.peer.replica); };
   if (std::ranges::any_of(members, is_behind)) return std::nullopt;
   // It may have got the role because the others need its copy of a file.
-  if (!goal.stays(context_.self()) && verifier_.has_no_repair_due()) return Retirement{"it leaves the set", successor};
+  if (!goal.stays(context_.self()) && verifier_.has_no_repair_due()) return StepDown{"it leaves the set", successor};
   for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
-    if (is_preferred && !member.was_slow && member.in_sync_for_ms >= patience.stable_ms() &&
-        verifier_.has_found_sound(successor) && !context_.reach.has_yielded(successor))
-      return Retirement{"another is preferred", successor};
+    if (is_preferred && !member.was_slow && member.in_sync_for_ms >= timeouts.stable_ms() &&
+        verifier_.has_found_intact(successor) && !context_.reach.has_stepped_down(successor))
+      return StepDown{"another is preferred", successor};
   }
   return std::nullopt;
 }
 
-void Primary::request_retirement(const Retirement& retirement) {
+void Primary::request_step_down(const StepDown& step_down) {
   {
-    const MutexLock lock(retirement_mutex_);
-    if (!requested_) requested_ = retirement;
+    const MutexLock lock(step_down_mutex_);
+    if (!requested_) requested_ = step_down;
   }
-  withhold_replies();
+  block_replies();
   context_.review_role();
 }
 
-void Primary::retire_abruptly(const char* reason, const Id& successor) {
+void Primary::step_down_abruptly(const char* reason, const Id& successor) {
   term_.sequencer.cut();
-  request_retirement({reason, successor, true});
+  request_step_down({reason, successor, true});
 }
 
 void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
@@ -181,7 +184,7 @@ void Primary::with_server(const std::function<void(server::BrickServer&)>& use) 
 }
 
 std::optional<Primary::StreamPosition> Primary::position_to_read(const InodeKey& inode) {
-  if (!term_.is_sound() || context_.copy.quarantine().mark_of(inode) != Mark::kNone || term_.deferred.has(inode))
+  if (!term_.is_intact() || context_.copy.quarantine().mark_of(inode) != Mark::kNone || term_.deferred.has(inode))
     return std::nullopt;
   const Position position = term_.sequencer.settled_position();
   return StreamPosition{position.term, position.index};
@@ -192,18 +195,18 @@ std::optional<Primary::StreamPosition> Primary::position_to_read(const InodeKey&
 void Primary::check_disk(bool is_corrupt, std::string_view name) {
   const store::RootScope root;
   if (disk_health(context_.directory->dot()) != DiskHealth::kOk) return disk_failed();
-  if (is_corrupt) damage_.met_corruption(name);
+  if (is_corrupt) damage_.on_corruption(name);
 }
 
 void Primary::met_unreadable(int dir, std::string_view name) {
   if (const auto key = context_.copy.tree().key_of(dir))
-    damage_.met_unreadable({Item::Kind::kEntry, *key, std::string(name)});
-  else damage_.met_corruption(name);
+    damage_.on_unreadable({Item::Kind::kEntry, *key, std::string(name)});
+  else damage_.on_corruption(name);
 }
 
 // Without a successor the client gets the error.
 void Primary::disk_failed() {
-  if (const Id successor = best_successor(); !successor.is_none()) retire_abruptly("its disk has failed", successor);
+  if (const Id successor = best_successor(); !successor.is_none()) step_down_abruptly("its disk has failed", successor);
 }
 
 void Primary::checkpoint_periodically() {

@@ -18,7 +18,7 @@
 namespace voldfs::replica {
 
 // Why and how a term ends.
-struct Retirement {
+struct StepDown {
   const char* reason = "";
   Id successor{};  // none: whoever wins the election
   // The successor takes over as after a kill, and runs the requests under way again. Otherwise they finish here first.
@@ -34,24 +34,24 @@ class Primary final : public server::ReplicaSet {
   Primary(const Primary&) = delete;
   Primary& operator=(const Primary&) = delete;
 
-  // May wait for secondaries, until the term ends or withhold_replies() is called.
+  // May wait for secondaries, until the term ends or block_replies() is called.
   Explained<server::BrickServer*> start(server::BrickServerOptions options, int64_t elected_ms);
-  void withhold_replies() { term_.commits.close(); }
+  void block_replies() { term_.commits.close(); }
   // Stops serving, and gives the secondaries what they lack. If abrupt, it does not wait for this replica's disk.
-  void drain(const Retirement& retirement);
+  void drain(const StepDown& step_down);
   void stop_server() { with_server(&server::BrickServer::stop); }
   // Afterwards nothing changes the tree.
   void stop();
 
   // Requests the retirement if another replica has been better reached by the mounts for a while. Call it every
   // kRoleTickMs, on the thread of start().
-  void yield_if_cut_off();
+  void step_down_if_cut_off();
   // Likewise if this replica's disk has become slow to read, and no secondary's has.
-  void yield_if_slow_to_read();
+  void step_down_if_slow_to_read();
   // Nothing: the term should go on.
-  std::optional<Retirement> due_retirement() const;
+  std::optional<StepDown> due_step_down() const;
   // The first request wins.
-  void request_retirement(const Retirement& retirement);
+  void request_step_down(const StepDown& step_down);
   Id best_successor() const { return membership_.best_successor(); }
 
   uint64_t term() const { return term_.first_view.term; }
@@ -81,7 +81,7 @@ class Primary final : public server::ReplicaSet {
   std::optional<MountReach::Successor> better_reached(bool assumes_all_follow) const;
   void disk_failed();
   // Cuts the stream before a request can note its error in its slot.
-  void retire_abruptly(const char* reason, const Id& successor);
+  void step_down_abruptly(const char* reason, const Id& successor);
   DamageResponse::Hooks damage_hooks();
   void checkpoint_periodically();
 
@@ -97,8 +97,8 @@ class Primary final : public server::ReplicaSet {
   int64_t cut_off_since_ms_ = 0, cut_off_seen_ms_ = 0;  // the first and the last of an unbroken row of such looks
   std::atomic<bool> demands_heal_{false};               // once the term has ended
 
-  mutable Mutex<LockLevel::kLeaf> retirement_mutex_;
-  std::optional<Retirement> requested_ GUARDED_BY(retirement_mutex_);
+  mutable Mutex<LockLevel::kLeaf> step_down_mutex_;
+  std::optional<StepDown> requested_ GUARDED_BY(step_down_mutex_);
 
   mutable SharedMutex server_mutex_;
   std::unique_ptr<server::BrickServer> server_ GUARDED_BY(server_mutex_);

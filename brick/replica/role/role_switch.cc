@@ -18,7 +18,7 @@ void RoleSwitch::stop(bool is_killed) {
   is_killed_ = is_killed;
   is_stopping_ = true;
   if (!is_killed && !context_.is_volume_stopping()) secondary_.announce_stop();
-  if (const auto leading = primary()) leading->withhold_replies();
+  if (const auto leading = primary()) leading->block_replies();
   wakeup_.notify();
   if (thread_.joinable()) thread_.join();
 }
@@ -30,7 +30,7 @@ void RoleSwitch::wake() {
 }
 
 TreeState RoleSwitch::candidacy() const {
-  const bool stands_back = boottime_ms() < stands_back_until_ms_.load() || context_.is_volume_stopping();
+  const bool stands_back = boottime_ms() < no_candidacy_until_ms_.load() || context_.is_volume_stopping();
   const auto leading = primary();
   const bool has_failed = leading && leading->has_failed();  // until its term has ended, and the journal knows
   TreeState state = context_.copy.journal().lasting_state();
@@ -44,7 +44,7 @@ std::shared_ptr<Primary> RoleSwitch::primary() const {
   return primary_;
 }
 
-VerificationState RoleSwitch::last_verification() const {
+VerificationStatus RoleSwitch::last_verification() const {
   const MutexLock lock(mutex_);
   return last_verification_;
 }
@@ -59,7 +59,7 @@ void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
   if (primary_) last_verification_ = primary_->verifier().state();
   last_verification_.is_running = false;  // the next primary goes on with it
   primary_ = std::move(primary);
-  if (primary_ && is_stopping_.load()) primary_->withhold_replies();
+  if (primary_ && is_stopping_.load()) primary_->block_replies();
 }
 
 void RoleSwitch::run(Gateway& gateway) {
@@ -70,7 +70,8 @@ void RoleSwitch::run(Gateway& gateway) {
   for (; !is_stopping_.load(); wakeup_.wait(is_stopping_.load() ? 0 : kRoleTickMs)) {
     const VoterState voter = context_.voter.state();
     if (voter.was_rolled_back && !std::exchange(has_told_rollback, true))
-      context_.copy.tell("/", "The disk was rolled back, as to a snapshot. The other replicas bring it up to date.");
+      context_.copy.report_damage(
+          "/", "The disk was rolled back, as to a snapshot. The other replicas bring it up to date.");
     if (!voter.led || context_.is_volume_stopping()) continue;
     if (voter.led->term == std::exchange(kept_term_, 0)) context_.voter.resign({});  // the volume was started again
     if (voter.led->term == last_term) continue;
@@ -79,7 +80,8 @@ void RoleSwitch::run(Gateway& gateway) {
     context_.copy.journal().end_provisional();
     // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
     const Condition condition = context_.copy.journal().state().condition;
-    const bool is_erased = context_.copy.tree().erasure().finds_erased();  // The disk's watch may not have looked yet.
+    const bool is_erased =
+        context_.copy.tree().metadata_watch().check_erased();  // The disk's watch may not have looked yet.
     if (is_erased || condition == Condition::kUnusable || condition < voter.elected_as) context_.voter.resign({});
     else lead(gateway, voter);
     secondary_.resume();
@@ -95,49 +97,49 @@ void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
   spdlog::info("primary_begins term={} condition={}", primary->term(),
                to_string(context_.copy.journal().state().condition));
   set_primary(primary);
-  Retirement retirement{"its server does not start"};
+  StepDown step_down{"its server does not start"};
   std::unique_ptr<Companion> companion;
   if (const auto server = primary->start(options_.server, elected.elected_ms)) {
     gateway.set_server(*server);
     has_server_ = true;
     if (options_.start_companion) companion = options_.start_companion(**server);
-    retirement = await_retirement(*primary);
+    step_down = await_step_down(*primary);
     has_server_ = false;
     gateway.set_server(nullptr);
     if (companion) companion->ask_to_stop();
-  } else if (const auto due = primary->due_retirement()) {
-    retirement = *due;  // such as for damage that the start has met
+  } else if (const auto due = primary->due_step_down()) {
+    step_down = *due;  // such as for damage that the start has met
   } else {
     spdlog::error("primary_failed reason=\"{}\"", server.error());
-    stands_back_until_ms_ = boottime_ms() + context_.patience.stall_ms();
+    no_candidacy_until_ms_ = boottime_ms() + context_.timeouts.stall_ms();
   }
 
-  spdlog::info("primary_ends term={} reason=\"{}\" successor={}", primary->term(), retirement.reason,
-               retirement.successor.uuid());
-  primary->drain(retirement);
+  spdlog::info("primary_ends term={} reason=\"{}\" successor={}", primary->term(), step_down.reason,
+               step_down.successor.uuid());
+  primary->drain(step_down);
   // Nobody is to take over while the volume stops. A deposed replica may have won the next term already.
   if (context_.is_volume_stopping()) kept_term_ = primary->term();
   else if (const auto led = context_.voter.state().led; led && led->term == primary->term() && !is_killed_.load())
-    context_.voter.resign(retirement.successor);
+    context_.voter.resign(step_down.successor);
   primary->stop_server();
   companion.reset();
   primary->stop();
   set_primary(nullptr);
 }
 
-Retirement RoleSwitch::await_retirement(Primary& primary) {
+StepDown RoleSwitch::await_step_down(Primary& primary) {
   for (;; wakeup_.wait(kRoleTickMs)) {
     if (is_killed_.load()) return {"killed", {}, true};
-    primary.yield_if_cut_off();
-    primary.yield_if_slow_to_read();
-    if (const auto due = primary.due_retirement()) return *due;
+    primary.step_down_if_cut_off();
+    primary.step_down_if_slow_to_read();
+    if (const auto due = primary.due_step_down()) return *due;
     if (is_stopping_.load()) return {"it stops", primary.best_successor()};
   }
 }
 
 // Otherwise the others would wait for this replica until they find it silent. Its vote may be needed meanwhile.
 void RoleSwitch::await_removal() {
-  const int64_t deadline_ms = boottime_ms() + context_.patience.silence_ms;
+  const int64_t deadline_ms = boottime_ms() + context_.timeouts.silence_ms;
   for (; boottime_ms() < deadline_ms; wakeup_.wait(kRoleTickMs)) {
     if (context_.is_volume_stopping()) {
       if (!secondary_.has_link()) return;  // the primary has heard of it, and has sent its last record

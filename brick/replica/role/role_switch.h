@@ -32,13 +32,13 @@ class RoleSwitch {
   std::shared_ptr<Primary> primary() const;  // null: it is none
   bool serves() const;
   // Of its last term. That may have ended because the verification found this copy wrong.
-  VerificationState last_verification() const;
+  VerificationStatus last_verification() const;
   uint64_t elections_won() const { return elections_won_.load(); }
 
  private:
   void run(Gateway& gateway);
   void lead(Gateway& gateway, const VoterState& elected);
-  Retirement await_retirement(Primary& primary);
+  StepDown await_step_down(Primary& primary);
   void await_removal();
   void set_primary(std::shared_ptr<Primary> primary);
 
@@ -49,11 +49,11 @@ class RoleSwitch {
   uint64_t kept_term_ = 0;  // the thread's; it has ended without a resignation
   std::atomic<bool> is_stopping_{false}, is_killed_{false}, has_server_{false};
   std::atomic<uint64_t> elections_won_{0};
-  std::atomic<int64_t> stands_back_until_ms_{0};  // after its server has failed to start
+  std::atomic<int64_t> no_candidacy_until_ms_{0};  // after its server has failed to start
 
   mutable Mutex<LockLevel::kRole> mutex_;
   std::shared_ptr<Primary> primary_ GUARDED_BY(mutex_);
-  VerificationState last_verification_ GUARDED_BY(mutex_);
+  VerificationStatus last_verification_ GUARDED_BY(mutex_);
   std::thread thread_;
 };
 

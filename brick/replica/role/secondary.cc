@@ -6,7 +6,7 @@
 
 #include "brick/base/check.h"
 #include "brick/replica/heal/heal_target.h"
-#include "brick/replica/role/dispute.h"
+#include "brick/replica/role/update_conflict.h"
 #include "brick/replica/stream/copy_read.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/store/disk/calls/credentials.h"
@@ -15,7 +15,7 @@ namespace voldfs::replica {
 
 void Secondary::serve(LinkKind kind, Link& link) {
   const store::RootScope root;
-  auto rest = expect_message(link, kStreamOpening, context_.patience.stall_ms());
+  auto rest = expect_message(link, kStreamOpening, context_.timeouts.stall_ms());
   if (!rest) return;
   const auto opening = take_struct<Opening>(*rest);
   if (opening && kind == LinkKind::kRelay) return serve_relay(link, *opening, *rest);
@@ -44,16 +44,16 @@ void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) 
     if (refused != nullptr && refused->term != opening.term) refused = nullptr;  // this primary may not have the update
     if (!greet(link, Greeting::Answer::kAccepted, refused) || !copy.is_exact() || refused != nullptr) return;
     const auto may_follow = [&] {
-      return context_.voter.promised() == opening.term && !copy.tree().erasure().is_erased();
+      return context_.voter.promised() == opening.term && !copy.tree().metadata_watch().is_erased();
     };
     const Error end = follower_.follow(link, opening, may_follow);
     return spdlog::info("stream_ended primary={} error={}", link.peer().uuid(), end.code);
   }
   follower_.await_syncs();
   copy.await_checkpoints();
-  follower_.concede();
+  follower_.accept_repair();
   if (!greet(link, Greeting::Answer::kAccepted)) return;
-  if (const auto healed = be_healed(copy.tree(), copy.journal(), copy.quarantine(), link); !healed)
+  if (const auto healed = serve_heal(copy.tree(), copy.journal(), copy.quarantine(), link); !healed)
     spdlog::warn("heal_failed primary={} reason=\"{}\"", link.peer().uuid(), healed.error());
 }
 
@@ -63,11 +63,12 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
   if (is_accepted && !suspects.empty()) {
     const auto items = decode_items(suspects);
     if (!items) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
-    if (link.features() & kLinkDisputes) context_.copy.journal().demand_heal({});  // they are marked
-    else context_.copy.concede(*items, kOutvotedReason);
+    if (link.features() & kLinkRepair) context_.copy.journal().demand_heal({});  // they are marked
+    else context_.copy.accept_repair(*items, kOutvotedReason);
   }
   if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
-  if (const auto verified = be_verified(context_.copy.examined(), link, context_.directory->pacer()); !verified)
+  if (const auto verified = serve_comparison(context_.copy.as_compared_copy(), link, context_.directory->pacer());
+      !verified)
     spdlog::info("verification_failed reason=\"{}\"", verified.error());
 }
 
@@ -101,8 +102,8 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
     if (own <= newest_) return Answer::kOtherTerm;
     newest_ = own;
     if (writer_ != nullptr) writer_->shut_down();
-    const std::chrono::milliseconds patience(context_.patience.silence_ms);
-    if (!changed_.wait_for(lock, patience, [this]() REQUIRES(mutex_) { return writer_ == nullptr; }))
+    const std::chrono::milliseconds timeouts(context_.timeouts.silence_ms);
+    if (!changed_.wait_for(lock, timeouts, [this]() REQUIRES(mutex_) { return writer_ == nullptr; }))
       return Answer::kUnavailable;
     if (own != newest_ || !follows(opening)) return Answer::kOtherTerm;
   }
@@ -115,7 +116,7 @@ Result<void> Secondary::greet(Link& link, Greeting::Answer answer, const Followe
   const TreeState state = context_.copy.journal().state();
   const bool is_full = answer == Greeting::Answer::kAccepted && follower_.take_is_full();
   const bool may_defer = (link.features() & kLinkProvisional) != 0 && !context_.copy.journal().has_failed_sync() &&
-                         !context_.voter.state().was_rolled_back && !state.is_touched;
+                         !context_.voter.state().was_rolled_back && !state.is_modified_out_of_band;
   const Greeting greeting{
       state.position, answer, state.condition, is_full, refused != nullptr, refused != nullptr && refused->is_confirmed,
       may_defer,      {}};

@@ -11,7 +11,7 @@ namespace voldfs::replica {
 std::optional<Position> StreamHealHost::freeze() {
   const Position position = term_.sequencer.freeze();
   is_frozen_ = true;
-  if (!term_.commits.is_closed() && term_.is_sound()) return position;
+  if (!term_.commits.is_closed() && term_.is_intact()) return position;
   thaw();
   return std::nullopt;
 }
@@ -23,7 +23,7 @@ void StreamHealHost::thaw() {
 
 // In this order, each request either comes after the ranges, or is seen here.
 bool StreamHealHost::defer(const DeferredRanges::Files& files) {
-  CHECK(term_.follows_blackout && term_.first_view.is_in_sync(targets_.front()));  // NEW_BOOT, WAS_IN_SYNC
+  CHECK(term_.follows_total_power_loss && term_.first_view.is_in_sync(targets_.front()));  // NEW_BOOT, WAS_IN_SYNC
   if (term_.commits.may_have_served()) return false;  // or ranges that are struck off would return
   term_.deferred.hold(files);
   has_deferred_ = !term_.commits.may_have_served();  // NOT_SERVED
@@ -47,7 +47,7 @@ void StreamHealHost::slow_writers(int64_t delay_us) {
 }
 
 bool StreamHealHost::await_applied() {
-  return term_.commits.drain(term_.context.patience.silence_ms) && are_all_awaited();
+  return term_.commits.drain(term_.context.timeouts.silence_ms) && are_all_awaited();
 }
 
 // A slow disk may take long. But a target without a stream may be waiting for the very heal that compares.

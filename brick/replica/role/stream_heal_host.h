@@ -25,8 +25,10 @@ class StreamHealHost final : public HealHost {
   void slow_writers(int64_t delay_us) override;
   bool await_applied() override;
   bool catch_up() override;
-  bool give_way(const Item& damaged) override { return term_.damage.give_way(damaged); }
-  Result<bool> vouch(int fd, const InodeKey& key) override { return term_.damage.vouch_for_heal(fd, key); }
+  bool hand_over_for_damage(const Item& damaged) override { return term_.damage.hand_over_for_damage(damaged); }
+  Result<bool> verify_before_use(int fd, const InodeKey& key) override {
+    return term_.damage.verify_before_heal(fd, key);
+  }
 
   // Makes pace() rest as the heal's job has to.
   void pace_with(Pacer::Job& job, const HealProgress& progress) { job_ = &job, progress_ = &progress; }

@@ -27,12 +27,12 @@ struct Term {
   bool lasts_in(const VoterState& state) const { return state.led && state.led->term == first_view.term; }
 
   // Whether others may be healed from this copy.
-  bool is_sound() const { return !sequencer.has_failed() && context.copy.is_exact() && context.is_disk_ok(); }
+  bool is_intact() const { return !sequencer.has_failed() && context.copy.is_exact() && context.is_disk_ok(); }
 
   Context& context;
   const View first_view;
   // No replica had kept its cache, so the view has a new boot id, and only what was synced is promised.
-  const bool follows_blackout =
+  const bool follows_total_power_loss =
       context.copy.journal().state().condition == Condition::kLostCache && !context.copy.journal().has_failed_sync();
   CommitTracker commits;
   Sequencer sequencer;
@@ -41,9 +41,9 @@ struct Term {
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
   // that takes long.
   Mutex<LockLevel::kHealTurn> healing;
-  std::atomic<bool> owes_comparison{false};  // from a touched or suspected inode until the verifier is idle
-  std::atomic<uint64_t> attempts{0};         // Opening::attempt
-  std::atomic<uint64_t> client_bytes{0};     // over TCP, since the membership last looked
+  std::atomic<bool> needs_comparison{false};  // from a touched or suspected inode until the verifier is idle
+  std::atomic<uint64_t> attempts{0};          // Opening::attempt
+  std::atomic<uint64_t> client_bytes{0};      // over TCP, since the membership last looked
   UploadMeter uploads;
 };
 

@@ -20,12 +20,12 @@ bool is_marked_already(const Difference& difference) {
   return std::ranges::any_of(difference.evidence, is_withheld);
 }
 
-status::Difference finding_of(const Judged& judged, const std::vector<Id>& voters) {
-  status::Difference finding{judged.difference.path(), judged.difference.what(), {}};
-  const auto [sound, worst] = std::ranges::minmax_element(judged.marks);
-  if (*sound != Mark::kNone) return finding;
-  finding.replica = voters[worst - judged.marks.begin()];
-  finding.repaired = judged.repairs(sound - judged.marks.begin(), worst - judged.marks.begin());
+status::Difference finding_of(const RankedDifference& ranked, const std::vector<Id>& voters) {
+  status::Difference finding{ranked.difference.path(), ranked.difference.what(), {}};
+  const auto [intact, worst] = std::ranges::minmax_element(ranked.marks);
+  if (*intact != Mark::kNone) return finding;
+  finding.replica = voters[worst - ranked.marks.begin()];
+  finding.repaired = ranked.repairs(intact - ranked.marks.begin(), worst - ranked.marks.begin());
   return finding;
 }
 
@@ -43,7 +43,7 @@ double share_of(uint64_t part, uint64_t whole) {
 Verifier::Verifier(Term& term, Membership& membership, DamageResponse& damage)
     : term_(term),
       membership_(membership),
-      schedule_(term.context.copy.examined().sweeps),
+      schedule_(term.context.copy.as_compared_copy().sweeps),
       opener_(term),
       damage_(damage) {
   take_passes();
@@ -86,7 +86,7 @@ void Verifier::take_passes() {
   state_.findings.clear();
 }
 
-VerificationState Verifier::state() const {
+VerificationStatus Verifier::state() const {
   const MutexLock lock(mutex_);
   return state_;
 }
@@ -94,7 +94,7 @@ VerificationState Verifier::state() const {
 void Verifier::suspect(const InodeKey& key) {
   const MutexLock lock(mutex_);
   if (suspects_.size() < kListedInodesMax) suspects_.insert(key);
-  term_.owes_comparison = true;
+  term_.needs_comparison = true;
   thread_.notify();
 }
 
@@ -104,15 +104,15 @@ bool Verifier::is_suspected(const InodeKey& key) const {
 }
 
 void Verifier::request_sweep() {
-  term_.context.copy.examined().sweeps.request();
+  term_.context.copy.as_compared_copy().sweeps.request();
   const MutexLock lock(mutex_);
-  term_.owes_comparison = is_sweep_requested_ = true;
+  term_.needs_comparison = is_sweep_requested_ = true;
 }
 
-bool Verifier::has_found_sound(const Id& voter) const {
+bool Verifier::has_found_intact(const Id& voter) const {
   const Lineup now = lineup();
   const MutexLock lock(mutex_);
-  return !state_.is_running && now == tended_ && std::ranges::count(sound_, voter) != 0;
+  return !state_.is_running && now == tended_ && std::ranges::count(intact_, voter) != 0;
 }
 
 bool Verifier::has_no_repair_due() const {
@@ -137,7 +137,7 @@ Verifier::Lineup Verifier::lineup() const {
   Lineup all;
   for (const MemberState& member : membership_.members()) {
     // A provisional copy may differ without being damaged.
-    if (member.can_succeed() && !member.peer.is_provisional)
+    if (member.can_take_over() && !member.peer.is_provisional)
       all.emplace_back(member.peer.voter, Health::kCurrent, member.peer.streams);
     else if (member.health != Health::kFailed) all.emplace_back(member.peer.voter, Health::kPending, 0);
   }
@@ -145,7 +145,7 @@ Verifier::Lineup Verifier::lineup() const {
 }
 
 bool Verifier::is_due() const {
-  if (std::ranges::none_of(membership_.members(), &MemberState::can_succeed)) return false;
+  if (std::ranges::none_of(membership_.members(), &MemberState::can_take_over)) return false;
   return std::time(nullptr) - schedule_.verified_at() >= kVerifyEverySeconds;
 }
 
@@ -154,7 +154,7 @@ bool Verifier::may_verify() const {
   const Pass pass = schedule_.passes().verification;
   const uint64_t copies = copies_among(convened_);
   return progress_ && copies > 1 &&
-         (copies >= pass.copies || boottime_ms() - convened_ms_ >= term_.context.patience.stable_ms());
+         (copies >= pass.copies || boottime_ms() - convened_ms_ >= term_.context.timeouts.stable_ms());
 }
 
 bool Verifier::is_interrupted() const {
@@ -204,28 +204,28 @@ void Verifier::run() {
     }
     take_passes();
     lock.lock();
-    if (!has_more) suspects_.clear(), sound_.clear();
+    if (!has_more) suspects_.clear(), intact_.clear();
     if (has_more || retry_ms > kSweepFailingMs) state_.sweep_error = has_more ? sweep_skipped_ : has_more.error();
     is_idle_ = has_more && !*has_more;
-    if (is_idle_ && !is_sweep_requested_ && suspects_.empty()) term_.owes_comparison = false;
+    if (is_idle_ && !is_sweep_requested_ && suspects_.empty()) term_.needs_comparison = false;
     tended_ = convened_;
   }
 }
 
 // Null: no other replica is in sync.
-Explained<std::unique_ptr<Panel>> Verifier::convene() {
+Explained<std::unique_ptr<ComparisonGroup>> Verifier::convene() {
   std::vector<Id> voters;
   for (const auto& [voter, health, streams] : convened_)
     if (health == Health::kCurrent) voters.push_back(voter);
   if (voters.empty()) return nullptr;
-  auto panel = opener_.open_panel(voters);
-  if (!panel) return explain("A replica does not answer: try again when it is back.");
-  return std::move(*panel);
+  auto group = opener_.open_group(voters);
+  if (!group) return explain("A replica does not answer: try again when it is back.");
+  return std::move(*group);
 }
 
 void Verifier::verify_slice() {
-  const auto verified = convene().and_then([this](const std::unique_ptr<Panel>& panel) {
-    return verify_slice(*panel).map_error([&](Error error) { return panel->explain_failure(error); });
+  const auto verified = convene().and_then([this](const std::unique_ptr<ComparisonGroup>& group) {
+    return verify_slice(*group).map_error([&](Error error) { return group->explain_failure(error); });
   });
   verification_failures_ = verified ? 0 : verification_failures_ + 1;
   if (verified || term_.commits.is_closed() || !progress_) return;
@@ -241,8 +241,9 @@ void Verifier::verify_slice() {
   end_verification(verified.error());
 }
 
-Result<void> Verifier::verify_slice(Panel& panel) {
-  if (const auto shared = panel.survey().and_then([&](const auto&) { return panel.share(schedule_.passes()); });
+Result<void> Verifier::verify_slice(ComparisonGroup& group) {
+  if (const auto shared =
+          group.survey().and_then([&](const auto&) { return group.exchange_passes(schedule_.passes()); });
       !shared)
     return fail(shared.error());
   const Pass pass = schedule_.passes().verification;
@@ -256,21 +257,21 @@ Result<void> Verifier::verify_slice(Panel& panel) {
   };
   Found found{pass.source};
   auto walked =
-      walk(panel,
+      walk(group,
            {*verification_job_, Depth::kAll, pass.next, pass.limit, &Passes::verification, kVerifySliceMs, {}, done_at},
            progress, found);
   if (verification_skipped_.empty()) verification_skipped_ = found.skipped;
   MutexLock lock(mutex_);
-  for (const Judged& each : found.judged)
-    if (state_.findings.size() < kListedInodesMax) state_.findings.push_back(finding_of(each, panel.voters()));
+  for (const RankedDifference& each : found.ranked)
+    if (state_.findings.size() < kListedInodesMax) state_.findings.push_back(finding_of(each, group.voters()));
   const size_t differences = state_.findings.size();
   lock.unlock();
-  if (walked) walked = repair(panel, found);
+  if (walked) walked = repair(group, found);
   if (schedule_.passes().verification.is_running()) return walked;
   spdlog::info("verification_ended inodes={} bytes={} differences={}", progress.inodes.load(), progress.bytes.load(),
                differences);
   sweep_skipped_.clear();
-  end_verification(walked ? verification_skipped_ : panel.explain_failure(walked.error()));
+  end_verification(walked ? verification_skipped_ : group.explain_failure(walked.error()));
   return walked;
 }
 
@@ -278,7 +279,7 @@ void Verifier::end_verification(const std::string& error) {
   verification_job_.reset();
   const MutexLock lock(mutex_);
   state_.is_running = is_idle_ = false;
-  sound_.clear();
+  intact_.clear();
   state_.finished_at = std::time(nullptr);
   state_.error = error;
   verification_skipped_.clear();
@@ -289,44 +290,44 @@ void Verifier::end_verification(const std::string& error) {
 Explained<bool> Verifier::tend(bool with_marked) {
   const auto convened = convene();
   if (!convened) return explain(convened.error());
-  if (const auto& panel = *convened; panel && panel->has_disputes())
-    return tend(*panel, with_marked).map_error([&](Error error) { return panel->explain_failure(error); });
+  if (const auto& group = *convened; group && group->supports_repair())
+    return tend(*group, with_marked).map_error([&](Error error) { return group->explain_failure(error); });
   const MutexLock lock(mutex_);
   suspects_.clear();
-  sound_ = *convened ? (*convened)->voters() : std::vector<Id>();
+  intact_ = *convened ? (*convened)->voters() : std::vector<Id>();
   return false;
 }
 
-Result<bool> Verifier::tend(Panel& panel, bool with_marked) {
-  const auto survey = panel.survey();
-  const auto keys_owed = survey ? panel.share(schedule_.passes()) : fail(survey.error());
-  if (!keys_owed) return fail(keys_owed.error());
+Result<bool> Verifier::tend(ComparisonGroup& group, bool with_marked) {
+  const auto survey = group.survey();
+  const auto keys_left = survey ? group.exchange_passes(schedule_.passes()) : fail(survey.error());
+  if (!keys_left) return fail(keys_left.error());
   MutexLock lock(mutex_);
-  sound_ = survey->sound;
+  intact_ = survey->intact;
   std::set<InodeKey> keys = suspects_;
   lock.unlock();
   if (with_marked || !keys.empty()) keys.insert(survey->marked.begin(), survey->marked.end());
   if (keys.empty() && survey->due.from == kEndOfKeys) {
     if (!std::exchange(sweep_limit_, {}).is_none()) spdlog::info("sweep_ended"), sweep_job_.reset();
     if (schedule_.passes().verification.is_running() || !schedule_.is_daily_due()) return false;
-    return sweep_daily(panel).map([] { return true; });
+    return sweep_daily(group).map([] { return true; });
   }
-  const auto done = keys.empty() ? sweep(panel, survey->due, *keys_owed) : compare_keys(panel, keys, survey->marked);
+  const auto done = keys.empty() ? sweep(group, survey->due, *keys_left) : compare_keys(group, keys, survey->marked);
   lock.lock();
   std::erase_if(suspects_, [&](const InodeKey& key) { return keys.contains(key); });
-  sound_.clear();
+  intact_.clear();
   return done.map([] { return true; });
 }
 
-Result<void> Verifier::sweep(Panel& panel, const SweepSchedule::Due& due, uint64_t keys_owed) {
+Result<void> Verifier::sweep(ComparisonGroup& group, const SweepSchedule::Due& due, uint64_t keys_left) {
   Tree& tree = term_.context.copy.tree();
   if (sweep_limit_.is_none()) sweep_skipped_.clear();
   if (sweep_limit_.is_none() || due.from == store::kRootKey) sweep_limit_ = tree.next_key();
-  const double done = 1 - share_of(keys_owed, tree.count_keys(store::kRootKey, kEndOfKeys).value_or(0));
-  return sweep_slice(panel, due.depth, {due.from}, sweep_limit_, nullptr, done);
+  const double done = 1 - share_of(keys_left, tree.count_keys(store::kRootKey, kEndOfKeys).value_or(0));
+  return sweep_slice(group, due.depth, {due.from}, sweep_limit_, nullptr, done);
 }
 
-Result<void> Verifier::sweep_daily(Panel& panel) {
+Result<void> Verifier::sweep_daily(ComparisonGroup& group) {
   Tree& tree = term_.context.copy.tree();
   Passes passes = schedule_.passes();
   if (!passes.daily.is_running()) {
@@ -336,36 +337,37 @@ Result<void> Verifier::sweep_daily(Panel& panel) {
   const Pass pass = schedule_.merge(passes).daily;
   const auto keys_before = [&](const InodeKey& key) { return tree.count_keys(store::kRootKey, key).value_or(0); };
   const double done = share_of(keys_before(pass.next.key), keys_before(pass.limit));
-  return sweep_slice(panel, Depth::kUndigested, pass.next, pass.limit, &Passes::daily, done);
+  return sweep_slice(group, Depth::kUndigested, pass.next, pass.limit, &Passes::daily, done);
 }
 
-Result<void> Verifier::sweep_slice(Panel& panel, Depth depth, WalkCursor from, InodeKey limit, Pass Passes::*pass,
-                                   double done) {
+Result<void> Verifier::sweep_slice(ComparisonGroup& group, Depth depth, WalkCursor from, InodeKey limit,
+                                   Pass Passes::*pass, double done) {
   if (!sweep_job_) sweep_job_.emplace(term_.context.directory->pacer(), JobKind::kSweep);
   VerifyProgress progress;
   Found found;
   const auto done_at = [done](const InodeKey&) { return done; };
-  const auto walked = walk(panel, {*sweep_job_, depth, from, limit, pass, kSweepSliceMs, {}, done_at}, progress, found);
-  return walked ? repair(panel, found) : walked;
+  const auto walked = walk(group, {*sweep_job_, depth, from, limit, pass, kSweepSliceMs, {}, done_at}, progress, found);
+  return walked ? repair(group, found) : walked;
 }
 
-Result<void> Verifier::compare_keys(Panel& panel, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked) {
+Result<void> Verifier::compare_keys(ComparisonGroup& group, const std::set<InodeKey>& keys,
+                                    const std::set<InodeKey>& marked) {
   VerifyProgress progress;
   Found found;
   for (InodeKey from = store::kRootKey; from != kEndOfKeys;) {
-    const auto end = compare(panel, {.from = from, .keys = keys}, marked, progress, found);
+    const auto end = compare(group, {.from = from, .keys = keys}, marked, progress, found);
     if (!end) return fail(end.error());
     from = *end;
   }
-  return repair(panel, found);
+  return repair(group, found);
 }
 
-Result<void> Verifier::walk(Panel& panel, WalkSlice::Plan plan, VerifyProgress& progress, Found& found) {
+Result<void> Verifier::walk(ComparisonGroup& group, WalkSlice::Plan plan, VerifyProgress& progress, Found& found) {
   const bool is_sweep = plan.depth != Depth::kAll;
   plan.is_interrupted = [this] { return is_interrupted(); };
-  WalkSlice slice(panel, schedule_, progress, std::move(plan));
+  WalkSlice slice(group, schedule_, progress, std::move(plan));
   do {
-    auto done = compare(panel, slice.scope(), {}, progress, found).and_then([&](const InodeKey& end) {
+    auto done = compare(group, slice.scope(), {}, progress, found).and_then([&](const InodeKey& end) {
       return slice.advance(end);
     });
     if (is_sweep && sweep_skipped_.empty()) sweep_skipped_ = found.skipped;
@@ -374,12 +376,12 @@ Result<void> Verifier::walk(Panel& panel, WalkSlice::Plan plan, VerifyProgress& 
   return {};
 }
 
-Result<InodeKey> Verifier::compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked,
+Result<InodeKey> Verifier::compare(ComparisonGroup& group, VerifyScope scope, const std::set<InodeKey>& marked,
                                    VerifyProgress& progress, Found& found) {
   Tree& tree = term_.context.copy.tree();
-  StreamHealHost host(term_, {panel.voters().begin() + 1, panel.voters().end()});
-  scope.has_all_copies = panel.voters().size() == membership_.members().size() + 1;
-  auto comparison = verify(tree, panel, host, progress, scope);
+  StreamHealHost host(term_, {group.voters().begin() + 1, group.voters().end()});
+  scope.has_all_copies = group.voters().size() == membership_.members().size() + 1;
+  auto comparison = verify(tree, group, host, progress, scope);
   if (!comparison) return fail(comparison.error());
   if (const auto& skipped = comparison->skipped; skipped && found.skipped.empty())
     found.skipped = fmt::format("It has left out {}: {}.", path_of(tree, skipped->first),
@@ -389,17 +391,17 @@ Result<InodeKey> Verifier::compare(Panel& panel, VerifyScope scope, const std::s
   // No mark is closed while the copy that makes a tie may be away.
   const std::set compared(marked.lower_bound(scope.from),
                           marked.lower_bound(scope.has_all_copies ? comparison->end : scope.from));
-  auto judged = damage_.mark_copies(panel, std::move(comparison->differences), compared, found.source);
-  if (!judged) return fail(judged.error());
-  for (Judged& each : *judged) {
-    if (found.judged.size() < (finding_of(each, panel.voters()).repaired ? kListedInodesMax : kDifferencesMax))
-      found.judged.push_back(std::move(each));
+  auto ranked = damage_.mark_copies(group, std::move(comparison->differences), compared, found.source);
+  if (!ranked) return fail(ranked.error());
+  for (RankedDifference& each : *ranked) {
+    if (found.ranked.size() < (finding_of(each, group.voters()).repaired ? kListedInodesMax : kDifferencesMax))
+      found.ranked.push_back(std::move(each));
   }
   return comparison->end;
 }
 
-Result<void> Verifier::repair(Panel& panel, const Found& found) {
-  return damage_.repair(panel, found.judged).map([this](bool has_stepped) { awaits_repair_ = has_stepped; });
+Result<void> Verifier::repair(ComparisonGroup& group, const Found& found) {
+  return damage_.repair(group, found.ranked).map([this](bool has_stepped) { awaits_repair_ = has_stepped; });
 }
 
 // What a replica has answered while it was out of sync proves nothing.

@@ -13,7 +13,7 @@
 
 namespace voldfs::replica {
 
-struct VerificationState {
+struct VerificationStatus {
   bool is_running = false;
   int64_t finished_at = 0;                           // seconds since 1970; 0: none has in this term
   std::shared_ptr<const VerifyProgress> progress{};  // null: none has begun
@@ -33,14 +33,14 @@ class Verifier {
 
   // `source`: the replica whose copy wins where there is no majority; may be none. False: one is running.
   bool request(const Id& source);
-  VerificationState state() const;
+  VerificationStatus state() const;
   // Has the inode's copies compared soon. It is suspected until they have been.
   void suspect(const InodeKey& key);
   bool is_suspected(const InodeKey& key) const;
   // Has all attributes and entries compared, as soon as another replica is in sync.
   void request_sweep();
   // Whether the voter has been swept since its start, and knows of no damage.
-  bool has_found_sound(const Id& voter) const;
+  bool has_found_intact(const Id& voter) const;
   // Whether the marked inodes were compared with the replicas that are in sync now, and no repair has followed.
   bool has_no_repair_due() const;
   // Whether nothing is left to sweep or to repair that could be.
@@ -53,9 +53,10 @@ class Verifier {
 
   // What the comparisons of one slice have found.
   struct Found {
-    Id source{};                   // as for judge()
-    std::vector<Judged> judged{};  // any further ones have their marks, and are compared again after the next repair
-    std::string skipped{};         // a sentence on an inode that was left out
+    Id source{};  // as for rank_copies()
+    std::vector<RankedDifference>
+        ranked{};           // any further ones have their marks, and are compared again after the next repair
+    std::string skipped{};  // a sentence on an inode that was left out
   };
 
   void run();
@@ -65,23 +66,24 @@ class Verifier {
   bool is_interrupted() const;
   void take_passes();
   bool has_convened_one_left() const;
-  Explained<std::unique_ptr<Panel>> convene();
+  Explained<std::unique_ptr<ComparisonGroup>> convene();
 
   void verify_slice();
-  Result<void> verify_slice(Panel& panel);
+  Result<void> verify_slice(ComparisonGroup& group);
   void end_verification(const std::string& error);
   // These return whether there is more to do at once.
   Explained<bool> tend(bool with_marked);
-  Result<bool> tend(Panel& panel, bool with_marked);
-  Result<void> sweep(Panel& panel, const SweepSchedule::Due& due, uint64_t keys_owed);
-  Result<void> sweep_daily(Panel& panel);
-  Result<void> sweep_slice(Panel& panel, Depth depth, WalkCursor from, InodeKey limit, Pass Passes::*pass, double done);
-  Result<void> compare_keys(Panel& panel, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked);
-  Result<void> walk(Panel& panel, WalkSlice::Plan plan, VerifyProgress& progress, Found& found);
+  Result<bool> tend(ComparisonGroup& group, bool with_marked);
+  Result<void> sweep(ComparisonGroup& group, const SweepSchedule::Due& due, uint64_t keys_left);
+  Result<void> sweep_daily(ComparisonGroup& group);
+  Result<void> sweep_slice(ComparisonGroup& group, Depth depth, WalkCursor from, InodeKey limit, Pass Passes::*pass,
+                           double done);
+  Result<void> compare_keys(ComparisonGroup& group, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked);
+  Result<void> walk(ComparisonGroup& group, WalkSlice::Plan plan, VerifyProgress& progress, Found& found);
   // Has the copies that differ marked, and returns how far it has come.
-  Result<InodeKey> compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked, VerifyProgress& progress,
-                           Found& found);
-  Result<void> repair(Panel& panel, const Found& found);
+  Result<InodeKey> compare(ComparisonGroup& group, VerifyScope scope, const std::set<InodeKey>& marked,
+                           VerifyProgress& progress, Found& found);
+  Result<void> repair(ComparisonGroup& group, const Found& found);
 
   Term& term_;
   Membership& membership_;
@@ -99,11 +101,11 @@ class Verifier {
   std::string sweep_skipped_, verification_skipped_;  // as in Found
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  VerificationState state_ GUARDED_BY(mutex_);
+  VerificationStatus state_ GUARDED_BY(mutex_);
   bool is_requested_ GUARDED_BY(mutex_) = false;    // a verification, which has not had its first slice
   std::set<InodeKey> suspects_ GUARDED_BY(mutex_);  // at most kListedInodesMax
-  std::vector<Id> sound_ GUARDED_BY(mutex_);
-  Lineup tended_ GUARDED_BY(mutex_);  // for which sound_ and is_idle_ hold
+  std::vector<Id> intact_ GUARDED_BY(mutex_);
+  Lineup tended_ GUARDED_BY(mutex_);  // for which intact_ and is_idle_ hold
   bool is_idle_ GUARDED_BY(mutex_) = false;
   bool is_sweep_requested_ GUARDED_BY(mutex_) = false;
   BackgroundThread thread_;

@@ -53,10 +53,10 @@ void plan_departures(View& next, const SetGoal& goal, const SetFacts& facts) {
   const auto answers = [&](const Id& voter) {
     return voter == next.primary || std::ranges::count(facts.reachable, voter) != 0;
   };
-  const auto is_doubtful = [&](const Id& voter) {
+  const auto is_uncertain = [&](const Id& voter) {
     return goal.stays(voter) && health_in(facts, next, voter) != Health::kCurrent;
   };
-  const bool are_copies_complete = has_all_in_sync(next, goal) && std::ranges::none_of(next.in_sync, is_doubtful);
+  const bool are_copies_complete = has_all_in_sync(next, goal) && std::ranges::none_of(next.in_sync, is_uncertain);
   std::vector<Id> candidates = next.voters;
   std::ranges::stable_sort(candidates, {}, answers);
   for (const Id& voter : candidates) {

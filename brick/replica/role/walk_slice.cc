@@ -9,8 +9,8 @@
 
 namespace voldfs::replica {
 
-WalkSlice::WalkSlice(Panel& panel, SweepSchedule& schedule, VerifyProgress& progress, Plan plan)
-    : panel_(panel),
+WalkSlice::WalkSlice(ComparisonGroup& group, SweepSchedule& schedule, VerifyProgress& progress, Plan plan)
+    : group_(group),
       schedule_(schedule),
       progress_(progress),
       plan_(std::move(plan)),
@@ -18,7 +18,7 @@ WalkSlice::WalkSlice(Panel& panel, SweepSchedule& schedule, VerifyProgress& prog
       stored_ms_(began_ms_),
       swept_(plan_.from.key),
       at_(plan_.from) {
-  panel.set_pacing({&plan_.job, [this] { return !plan_.is_interrupted(); }});
+  group.set_pacing({&plan_.job, [this] { return !plan_.is_interrupted(); }});
   plan_.job.set_progress(plan_.done_at(at_.key));
   plan_.job.resume();
 }
@@ -44,7 +44,7 @@ VerifyScope::Pace WalkSlice::pace(const WalkCursor& cursor) {
 
 Result<void> WalkSlice::advance(const InodeKey& end) {
   at_ = std::max(at_, WalkCursor{end});
-  return stored_.and_then([&] { return panel_.note_swept(plan_.depth, std::exchange(swept_, end), end); })
+  return stored_.and_then([&] { return group_.note_swept(plan_.depth, std::exchange(swept_, end), end); })
       .and_then([&] { return store_pass(); });
 }
 
@@ -56,9 +56,9 @@ Result<void> WalkSlice::store_pass() {
   pass.next = at_;
   pass.inodes = progress_.inodes;
   pass.bytes = progress_.bytes;
-  pass.copies = panel_.voters().size();
+  pass.copies = group_.voters().size();
   if (!pass.is_running()) pass.ended_at = std::time(nullptr);
-  return panel_.share(passes).map([](uint64_t) {});
+  return group_.exchange_passes(passes).map([](uint64_t) {});
 }
 
 }  // namespace voldfs::replica

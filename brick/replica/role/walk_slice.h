@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "brick/base/disk/pacer.h"
-#include "brick/replica/verify/panel.h"
+#include "brick/replica/verify/comparison_group.h"
 #include "brick/replica/verify/verify.h"
 
 namespace voldfs::replica {
@@ -25,8 +25,8 @@ class WalkSlice {
   };
 
   // All outlive it.
-  WalkSlice(Panel& panel, SweepSchedule& schedule, VerifyProgress& progress, Plan plan);
-  ~WalkSlice() { panel_.set_pacing({}); }
+  WalkSlice(ComparisonGroup& group, SweepSchedule& schedule, VerifyProgress& progress, Plan plan);
+  ~WalkSlice() { group_.set_pacing({}); }
   WalkSlice(const WalkSlice&) = delete;
   WalkSlice& operator=(const WalkSlice&) = delete;
 
@@ -40,7 +40,7 @@ class WalkSlice {
   VerifyScope::Pace pace(const WalkCursor& cursor);
   Result<void> store_pass();
 
-  Panel& panel_;
+  ComparisonGroup& group_;
   SweepSchedule& schedule_;
   VerifyProgress& progress_;
   const Plan plan_;

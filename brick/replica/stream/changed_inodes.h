@@ -18,10 +18,10 @@ class ChangedInodes {
   bool may_have_changed_after(const InodeKey& inode, uint64_t index) const { return last_[bucket_of(inode)] > index; }
   // UINT64_MAX: too many to tell, which begins at about 150,000.
   uint64_t count_after(uint64_t index) const {
-    const auto untouched = std::ranges::count_if(last_, [index](uint64_t last) { return last <= index; });
-    return untouched == 0
+    const auto unchanged = std::ranges::count_if(last_, [index](uint64_t last) { return last <= index; });
+    return unchanged == 0
                ? UINT64_MAX
-               : static_cast<uint64_t>(std::lround(kBuckets * std::log(kBuckets / static_cast<double>(untouched))));
+               : static_cast<uint64_t>(std::lround(kBuckets * std::log(kBuckets / static_cast<double>(unchanged))));
   }
 
  private:

@@ -36,7 +36,7 @@ void CommitTracker::wake_senders() {
     if (follower.link != nullptr && follower.middle.is_none()) follower.link->wake();
 }
 
-void CommitTracker::tell_gate() {
+void CommitTracker::update_gate() {
   uint64_t applied = UINT64_MAX;
   for (const auto& [voter, follower] : followers_)
     if (follower.is_awaited) applied = std::min(applied, follower.report.applied);
@@ -96,7 +96,7 @@ bool CommitTracker::do_all_take_copies() const {
   });
 }
 
-void CommitTracker::reserve_room(size_t bytes) {
+void CommitTracker::reserve_backlog(size_t bytes) {
   MutexLock lock(mutex_);
   const auto holds_writers = [this, bytes](const auto& entry) REQUIRES(mutex_) {
     const Entry& follower = entry.second;
@@ -114,7 +114,7 @@ void CommitTracker::reserve_room(size_t bytes) {
   reserved_bytes_ += bytes;
 }
 
-void CommitTracker::release_room(size_t bytes) {
+void CommitTracker::release_backlog(size_t bytes) {
   const MutexLock lock(mutex_);
   reserved_bytes_ -= bytes;
 }
@@ -160,7 +160,7 @@ void CommitTracker::close() {
   const MutexLock lock(mutex_);
   is_closed_ = true;
   for (auto& [voter, follower] : followers_) follower.set_middle({});
-  gate_.open_for_good();
+  gate_.open_permanently();
   changed_.notify_all();
 }
 
@@ -178,7 +178,7 @@ void CommitTracker::set_awaited(const View& stored, std::span<const Id> joining)
   minimum_ = stored.min_in_sync;
   may_have_served_ |= minimum_ < 2;
   in_sync_ = stored.in_sync.size();
-  tell_gate();
+  update_gate();
   changed_.notify_all();
 }
 
@@ -230,7 +230,7 @@ void CommitTracker::take_report(const Id& voter, Report report) {
   const bool has_same_sync = !before.syncing.empty() && !now.has_completed(before.syncing.front());
   if (!has_same_sync && !(was_congested && now.unwritten_bytes >= before.unwritten_bytes))
     follower.disk_moved_ms = follower.reported_ms;
-  tell_gate();
+  update_gate();
 
   // Records that another secondary still lacks release nobody.
   const bool was_last = all_awaited([&](const Entry& other) { return other.report.applied > before.applied; });

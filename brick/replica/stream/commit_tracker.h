@@ -44,10 +44,10 @@ class CommitTracker {
   // Each of these flushes and waits for the awaited secondaries. False: the tracker is closed.
   bool await_commit(uint64_t index);  // applied, with the minimum in sync and under the lease
   bool await_synced(uint64_t index);  // of a kSync or kCover record
-  // Waits until they can take `bytes` more, which count against the bound until release_room(). One that is catching up
-  // counts too, or a fast writer would keep it from ever joining.
-  void reserve_room(size_t bytes);
-  void release_room(size_t bytes);
+  // Waits until they can take `bytes` more, which count against the bound until release_backlog(). One that is catching
+  // up counts too, or a fast writer would keep it from ever joining.
+  void reserve_backlog(size_t bytes);
+  void release_backlog(size_t bytes);
   // Waits until those that stream have applied all, also after close(). False: the time is over, or one does not
   // stream.
   bool drain(int64_t timeout_ms);
@@ -102,7 +102,7 @@ class CommitTracker {
 
   Entry& entry(const Id& voter) REQUIRES(mutex_);
   void wake_senders() REQUIRES(mutex_);
-  void tell_gate() REQUIRES(mutex_);
+  void update_gate() REQUIRES(mutex_);
   template <class Predicate>
   bool all_awaited(Predicate holds) const REQUIRES(mutex_);
 

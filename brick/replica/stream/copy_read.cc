@@ -8,7 +8,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/attributes/xattr.h"
 
@@ -53,8 +53,8 @@ Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::
   const auto fd = copy.tree().open_inode(key, O_RDONLY | O_NONBLOCK | O_NOATIME, S_IFREG);
   const auto size = fd ? read_if_alike(fd->get(), request, into) : fail(fd.error());
   if (!has_version()) return fail(ESTALE);
-  if (fd && copy.tree().ctimes().doubt_of(fd->get(), key) != Doubt::kNone) {
-    copy.examined().sweeps.request();
+  if (fd && copy.tree().ctimes().unverified_level(fd->get(), key) != UnverifiedLevel::kNone) {
+    copy.as_compared_copy().sweeps.request();
     return fail(ESTALE);
   }
   if (!size && is_damage(size.error(), copy.tree().dot()))

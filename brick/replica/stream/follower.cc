@@ -9,8 +9,8 @@
 #include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
-#include "brick/replica/heal/salvage.h"
-#include "brick/replica/stream/disputed_items.h"
+#include "brick/replica/heal/quarantine_writer.h"
+#include "brick/replica/stream/conflicting_items.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/update_codec.h"
@@ -58,7 +58,7 @@ Follower::Follower(LocalCopy& copy, Pacer& pacer, Dialer dial)
 
 Error Follower::follow(Link& link, const Opening& opening, const std::function<bool()>& is_current) {
   opening_ = opening;
-  may_refuse_ = (link.features() & kLinkDisputes) != 0;
+  may_refuse_ = (link.features() & kLinkRepair) != 0;
   refused_.reset();
   position_ = copy_.journal().state().position;
   if (copy_.buffer().last() != position_) copy_.buffer().reset(position_);
@@ -196,17 +196,18 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   if (!applied) spdlog::warn("update_failed position={} error={}", position, error);
   if (applied) {
     spdlog::warn("update_refused position={}", position);
-    refused_ = {opening_.term, position_, disputed_items(record), applied->value_or(Conflict{}), is_confirmed(record)};
+    refused_ = {opening_.term, position_, conflicting_items(record), applied->value_or(Conflict{}),
+                is_confirmed(record)};
     // A refusal can be lost without a majority, so a comparison judges the source. The target's digest says nothing of
     // it.
     if (const auto source = copied_range(record.body))
       refused_ = {opening_.term, position_, {items.begin(), items.end()}, {}, false, source->file};
-    if (!may_refuse_) concede();
+    if (!may_refuse_) accept_repair();
   } else if (error == ESTALE || error == ENOENT || error == EUCLEAN) {
-    copy_.concede(disputed_items(record),
-                  "This copy lacked what a change needed, or its outcome differed from the primary's.");
+    copy_.accept_repair(conflicting_items(record),
+                        "This copy lacked what a change needed, or its outcome differed from the primary's.");
   } else if (is_damage(applied.error(), copy_.tree().dot())) {
-    copy_.concede(disputed_items(record), kUnreadableReason);
+    copy_.accept_repair(conflicting_items(record), kUnreadableReason);
   } else {
     journal.invalidate(Condition::kInexact, items);
   }
@@ -220,18 +221,19 @@ bool Follower::is_withheld(const RecordView& record) const {
 }
 
 bool Follower::is_confirmed(const RecordView& record) const {
-  return standing_of(copy_.examined(), changed_file(record), false) == Standing::kConfirmed;
+  return check_stored_digests(copy_.as_compared_copy(), changed_file(record), false) == DigestCheck::kMatch;
 }
 
 const Follower::Refused* Follower::refused() const {
   return refused_ && refused_->position == copy_.journal().state().position && copy_.is_exact() ? &*refused_ : nullptr;
 }
 
-void Follower::concede() {
+void Follower::accept_repair() {
   const Refused* const lost = refused();
   if (lost != nullptr && !lost->source.is_none()) mark_tied(copy_, lost->source);
   if (lost != nullptr)
-    copy_.concede(lost->items, as_last_copy("A change did not fit this copy, and the primary's copy has prevailed."));
+    copy_.accept_repair(lost->items,
+                        as_last_copy("A change did not fit this copy, and the primary's copy has prevailed."));
   refused_.reset();
 }
 

@@ -54,7 +54,7 @@ class Follower {
   // These two are for the thread that may call follow(). Null: the copy has not stopped at a refused update.
   const Refused* refused() const;
   // The primary heals this replica, so a refusal has lost.
-  void concede();
+  void accept_repair();
 
  private:
   Error serve(Link& link, const std::function<bool()>& is_current);

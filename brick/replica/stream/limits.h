@@ -36,7 +36,7 @@ inline constexpr size_t kGateWindowMin = 2 * kEagerBytes, kGateWindowMax = kBack
 inline constexpr size_t kGateTurnBytesPerUs = 8;  // a smaller write overtakes one of 1 MiB that is up to 0.13 s older
 // A stream that is slower than this for so long is left alone for a while. Only a backlog shows who is slow.
 inline constexpr uint64_t kGateBytesPerUsMin = 4;
-inline constexpr int64_t kGatePatienceUs = 500'000, kGateOpenUs = 15'000'000;
+inline constexpr int64_t kGateSlowAfterUs = 500'000, kGateOpenUs = 15'000'000;
 
 inline constexpr size_t kStreamProbeBytes = 9'216;  // more than a jumbo frame
 inline constexpr int64_t kProbeEveryMs = 2'000;

@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/calls/credentials.h"
 
@@ -32,13 +32,13 @@ LocalCopy::LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journa
       quarantine_(std::move(quarantine)),
       buffer_(journal_->state().position) {}
 
-void LocalCopy::concede(std::span<const Item> items, const Reason& reason) {
-  const bool is_touched = std::ranges::any_of(items, [this](const Item& item) {
+void LocalCopy::accept_repair(std::span<const Item> items, const Reason& reason) {
+  const bool is_modified_out_of_band = std::ranges::any_of(items, [this](const Item& item) {
     const auto inode = tree_->open_inode(item.inode, O_PATH);
-    return inode && tree_->ctimes().doubt_of(inode->get(), item.inode) == Doubt::kAll;
+    return inode && tree_->ctimes().unverified_level(inode->get(), item.inode) == UnverifiedLevel::kAll;
   });
   // First, because a heal may follow the invalidation at once.
-  open_disputes(*tree_, *quarantine_, items, is_touched ? Reason(kTouchedReason) : reason);
+  mark_damaged(*tree_, *quarantine_, items, is_modified_out_of_band ? Reason(kOutOfBandReason) : reason);
   std::vector<Item> whole;
   whole.reserve(items.size());
   for (const Item& item : items)
@@ -47,12 +47,12 @@ void LocalCopy::concede(std::span<const Item> items, const Reason& reason) {
   sweeps_.request();
 }
 
-void LocalCopy::tell(const std::string& path, const std::string& reason) {
+void LocalCopy::report_damage(const std::string& path, const std::string& reason) {
   QuarantineEntry entry{.is_disputed = true, .path = path, .reason = reason};
   spdlog::warn("copy_damaged path={:?} reason={:?}", entry.path, reason);
   const auto newest = quarantine_->summary().newest_disputed;
   if (newest && newest->reason.text == reason && newest->path == entry.path) return;
-  if (const auto saved = quarantine_->has_room(true, {1, 0}) ? quarantine_->save(entry) : fail(EDQUOT); !saved)
+  if (const auto saved = quarantine_->has_space(true, {1, 0}) ? quarantine_->save(entry) : fail(EDQUOT); !saved)
     spdlog::warn("dispute_unwritten error={}", saved.error().code);
 }
 

@@ -15,7 +15,7 @@
 #include "brick/replica/stream/resend_buffer.h"
 #include "brick/replica/tree/prefetcher.h"
 #include "brick/replica/tree/tree.h"
-#include "brick/replica/verify/examiner.h"
+#include "brick/replica/verify/comparison_responder.h"
 
 namespace voldfs::replica {
 
@@ -30,17 +30,17 @@ class LocalCopy {
   Tree& tree() { return *tree_; }
   Journal& journal() { return *journal_; }
   Quarantine& quarantine() { return *quarantine_; }
-  ExaminedCopy examined() { return {*tree_, *quarantine_, sweeps_, journal_->changes()}; }
+  ComparedCopy as_compared_copy() { return {*tree_, *quarantine_, sweeps_, journal_->changes()}; }
   Prefetcher& prefetcher() { return prefetcher_; }
   ResendBuffer& buffer() { return buffer_; }
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
 
   // Takes this copy of the items for damaged. A heal then compares their whole inodes, and keeps what it replaces.
   // A sweep looks for more. Syncs.
-  void concede(std::span<const Item> items, const Reason& reason);
+  void accept_repair(std::span<const Item> items, const Reason& reason);
 
   // Tells the administrator of damage that is of no single inode, unless that was the last thing told.
-  void tell(const std::string& path, const std::string& reason);
+  void report_damage(const std::string& path, const std::string& reason);
 
   // Call in the stream's order, with no change under way. It completes in the background, and then calls `done`.
   void begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done);

@@ -7,7 +7,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/update_codec.h"
@@ -42,7 +42,7 @@ Result<void> Sequencer::begin_term(uint64_t term) {
 
 Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t data_bytes) {
   if (items.empty()) return changes_.enter();
-  await_room(data_bytes);
+  await_backlog_space(data_bytes);
   Journal& journal = copy_.journal();
   for (bool is_prefetch_due = is_cold(items);; is_prefetch_due = false) {
     // Inside the barrier, so that no checkpoint discards the records between this look and the change.
@@ -59,7 +59,7 @@ Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t 
       return journal.cover(wider);
     };
     if (const auto covered = sync_everywhere(RecordKind::kCover, wider, {}, prepare); !covered) {
-      commits_.release_room(data_bytes);
+      commits_.release_backlog(data_bytes);
       return fail(covered.error());
     }
     for (const Item& item : is_prefetch_due ? items : std::span<const Item>()) recent_.note(item);
@@ -73,12 +73,12 @@ bool Sequencer::is_cold(std::span<const Item> items) const {
          });
 }
 
-void Sequencer::await_room(size_t data_bytes) {
+void Sequencer::await_backlog_space(size_t data_bytes) {
   if (const int64_t slowdown_us = slowdown_us_.load(); slowdown_us != 0)
     std::this_thread::sleep_for(std::chrono::microseconds(slowdown_us) * (1 + data_bytes / kSlowdownBytes));
   while (data_bytes != 0 && copy_.tree().unwritten_bytes() > kUnwrittenBytesMax && !commits_.is_closed())
     std::this_thread::sleep_for(std::chrono::milliseconds(kRecheckMs));
-  commits_.reserve_room(data_bytes);
+  commits_.reserve_backlog(data_bytes);
 }
 
 void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
@@ -104,11 +104,11 @@ Result<SourceState> Sequencer::read_everywhere(const FileRange& range, const Ran
   if (!own) return fail(own.error());
   if (!commits_.await_synced(position.index)) return SourceState::kUnknown;
   const auto [same, different, missing] = commits_.tally({position.index, *own});
-  if (different == 0) return missing == 0 ? SourceState::kShared : SourceState::kOtherInDoubt;
+  if (different == 0) return missing == 0 ? SourceState::kShared : SourceState::kOtherSuspect;
   changes_.await_entered();
   const MutexLock lock(mutex_);
   if (!changed_inodes_.may_have_changed_after(range.file, position.index))
-    return same != 0 ? SourceState::kOtherInDoubt : SourceState::kOwnInDoubt;
+    return same != 0 ? SourceState::kOtherSuspect : SourceState::kOwnSuspect;
   // They have read at different times. Each update has its own digest, and a majority settles its refusal.
   return missing == 0 && same + different >= 2 ? SourceState::kShared : SourceState::kUnknown;
 }
@@ -118,7 +118,7 @@ void Sequencer::end(Ticket ticket) {
   MutexLock lock(mutex_);
   const auto reserved = reserved_bytes_.extract(ticket);
   lock.unlock();
-  if (reserved) commits_.release_room(reserved.mapped());
+  if (reserved) commits_.release_backlog(reserved.mapped());
 }
 
 Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
@@ -178,7 +178,7 @@ void Sequencer::note_failure(Error error, Condition at_best, std::span<const Ite
   if (!has_failed_.exchange(true)) spdlog::warn("primary_disk_failed error={}", error.code);
   failed_();  // first, so that no update is streamed on top of a change that none describes
   if (const store::RootScope root; !items.empty() && is_damage(error, copy_.tree().dot()))
-    open_disputes(copy_.tree(), copy_.quarantine(), items, kUnreadableReason);
+    mark_damaged(copy_.tree(), copy_.quarantine(), items, kUnreadableReason);
   copy_.journal().invalidate(at_best, items);
 }
 

@@ -65,7 +65,7 @@ class Sequencer final : public UpdateSink {
   Result<void> sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,
                                const std::function<Result<void>()>& local);
   bool is_cold(std::span<const Item> items) const;
-  void await_room(size_t data_bytes);
+  void await_backlog_space(size_t data_bytes);
   void note_failure(Error error, Condition at_best, std::span<const Item> items);
 
   LocalCopy& copy_;

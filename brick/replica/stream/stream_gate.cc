@@ -37,7 +37,7 @@ size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t byt
 }
 
 bool StreamGate::has_proved_slow(int64_t now_us) {
-  if (now_us - demand_.since_us <= kGatePatienceUs) return false;
+  if (now_us - demand_.since_us <= kGateSlowAfterUs) return false;
   const Demand past = std::exchange(demand_, {now_us, 0});
   return past.passed_bytes < static_cast<uint64_t>(now_us - past.since_us) * kGateBytesPerUsMin;
 }
@@ -65,7 +65,7 @@ void StreamGate::confirmed(uint64_t index) {
   }
   // The stream has only paused.
   const auto open_for_us = static_cast<uint64_t>(now_us - (open_until_us_ - kGateOpenUs));
-  if (confirmed_while_open_ > (open_for_us + kGatePatienceUs) * kGateBytesPerUsMin) open_until_us_ = 0;
+  if (confirmed_while_open_ > (open_for_us + kGateSlowAfterUs) * kGateBytesPerUsMin) open_until_us_ = 0;
   wake_first();
 }
 
@@ -83,7 +83,7 @@ void StreamGate::wake_first() {
   if (!waiters_.empty()) waiters_.begin()->second->notify_one();
 }
 
-void StreamGate::open_for_good() {
+void StreamGate::open_permanently() {
   const MutexLock lock(mutex_);
   is_over_ = true;
   wake_first();

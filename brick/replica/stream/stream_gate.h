@@ -27,7 +27,7 @@ class StreamGate {
   // All awaited secondaries have applied the records up to `index`.
   void confirmed(uint64_t index);
   // Nobody waits any more.
-  void open_for_good();
+  void open_permanently();
 
   size_t waiting() const;
 
@@ -60,7 +60,7 @@ class StreamGate {
   int64_t admitted_us_ GUARDED_BY(mutex_) = 0;
   Demand demand_ GUARDED_BY(mutex_);
   size_t window_bytes_ GUARDED_BY(mutex_) = kGateWindowMin;
-  int64_t base_delay_us_ GUARDED_BY(mutex_) = kGatePatienceUs;  // of a record that meets no queue
+  int64_t base_delay_us_ GUARDED_BY(mutex_) = kGateSlowAfterUs;  // of a record that meets no queue
   int64_t limits_until_us_ GUARDED_BY(mutex_) = 0, open_until_us_ GUARDED_BY(mutex_) = 0;
   uint64_t confirmed_while_open_ GUARDED_BY(mutex_) = 0;  // bytes
   bool is_over_ GUARDED_BY(mutex_) = false;

@@ -18,7 +18,7 @@ Result<void> send_records(Link& link, uint64_t unneeded, std::span<const std::by
 }  // namespace
 
 Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& buffer, CommitTracker& commits,
-                  const std::function<void()>& news) {
+                  const std::function<void()>& on_change) {
   int64_t sent_ms = 0, probed_ms = 0, heard_ms = boottime_ms();
   ReportHead last;
   Id middle;
@@ -51,12 +51,12 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
       auto report = parse_report(*message);
       if (!report) return report.error();
       heard_ms = boottime_ms();
-      const bool is_news = report->checkpointed != last.checkpointed || report->is_stopping != last.is_stopping;
+      const bool has_changed = report->checkpointed != last.checkpointed || report->is_stopping != last.is_stopping;
       last = static_cast<const ReportHead&>(*report);
       // It may have got further through a middle. This comes first, because the report lets the buffer be trimmed.
       if (last.applied > cursor.index) cursor = buffer.find_after(last.applied).value_or(cursor);
       commits.take_report(link.peer(), std::move(*report));
-      if (is_news) news();
+      if (has_changed) on_change();
     }
     if (message.error().code != EAGAIN) return message.error();
     if (boottime_ms() - heard_ms > kStreamSilenceMs) return Error(ETIMEDOUT);

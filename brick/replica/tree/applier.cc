@@ -258,9 +258,9 @@ Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> 
     if (done && decoded->op != kStore) done = apply_post_image(tree_, *descriptors_, *decoded, image);
   // A new inode inherits from its directory, and a rename takes whatever has the name here.
   if (done && (makes_inode(*decoded) || decoded->op == kRename))
-    done = notes.pass_doubt(decoded->inodes[0].key, decoded->inodes[1].key);
+    done = notes.propagate_unverified_level(decoded->inodes[0].key, decoded->inodes[1].key);
   if (done && decoded->op == kRename && (decoded->argument & RENAME_EXCHANGE))
-    done = notes.pass_doubt(decoded->inodes[1].key, decoded->inodes[0].key);
+    done = notes.propagate_unverified_level(decoded->inodes[1].key, decoded->inodes[0].key);
   if (done) done = notes.finish(ctimes);
   return done.map([] { return std::optional<Conflict>(); });
 }

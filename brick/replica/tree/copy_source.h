@@ -31,8 +31,8 @@ static_assert(sizeof(CopySource) == 40);
 enum class SourceState : uint8_t {
   kShared,        // each can copy its own
   kUnknown,       // they could not be compared
-  kOtherInDoubt,  // a secondary cannot read it, or stands alone with its bytes
-  kOwnInDoubt,    // the primary stands alone with its bytes
+  kOtherSuspect,  // a secondary cannot read it, or stands alone with its bytes
+  kOwnSuspect,    // the primary stands alone with its bytes
 };
 
 // Of at most kUpdateDataMax bytes. `before`: that of the pieces before them.

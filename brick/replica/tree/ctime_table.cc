@@ -23,7 +23,7 @@ CtimeTable::Change::Change(CtimeTable& table, int fd, const InodeKey& key, bool 
     : table_(table),
       fd_(fd),
       key_(key),
-      doubt_(is_new ? Doubt::kNone : table.assess(fd, key, true)),
+      unverified_(is_new ? UnverifiedLevel::kNone : table.assess(fd, key, true)),
       place_(table.in_flight_.add(key)) {}
 
 CtimeTable::Change::~Change() {
@@ -52,41 +52,45 @@ Result<void> CtimeTable::forget(const InodeKey& key) {
   return notes_.erase(key).map([](const KeyTable::Record&) {});
 }
 
-bool CtimeTable::is_untouched(const InodeKey& key, const Timestamp& own) {
+bool CtimeTable::is_unmodified(const InodeKey& key, const Timestamp& own) {
   Slot& slot = slot_of(key);
   const MutexLock lock(slot.mutex);
   const Note noted = load(slot, key);
-  return noted.doubt == 0 && explains(noted, own);
+  return noted.unverified == 0 && explains(noted, own);
 }
 
-Result<void> CtimeTable::lower_doubt(const InodeKey& key, Doubt to) {
+Result<void> CtimeTable::lower_unverified_level(const InodeKey& key, UnverifiedLevel to) {
   Slot& slot = slot_of(key);
   const MutexLock lock(slot.mutex);
   Note noted = load(slot, key);
-  noted.doubt = std::min(noted.doubt, static_cast<uint32_t>(to));
+  noted.unverified = std::min(noted.unverified, static_cast<uint32_t>(to));
   return save(slot, noted);
 }
 
 // A Change leaves InFlight only after it has written its note, for which it needs the slot's lock.
-Doubt CtimeTable::assess(int fd, const InodeKey& key, bool notes_touch) {
-  if (key == store::kDotKey) return Doubt::kNone;  // the replica's local files move its ctime
+UnverifiedLevel CtimeTable::assess(int fd, const InodeKey& key, bool notes_out_of_band_change) {
+  if (key == store::kDotKey) return UnverifiedLevel::kNone;  // the replica's local files move its ctime
   Slot& slot = slot_of(key);
   const MutexLock lock(slot.mutex);
   const Note noted = load(slot, key);
-  const auto doubt = static_cast<Doubt>(std::min(noted.doubt, static_cast<uint32_t>(Doubt::kAll)));
+  const auto unverified =
+      static_cast<UnverifiedLevel>(std::min(noted.unverified, static_cast<uint32_t>(UnverifiedLevel::kAll)));
   struct stat status {};
-  if (::fstat(fd, &status) != 0) return doubt;  // whoever uses the inode meets the error
+  if (::fstat(fd, &status) != 0) return unverified;  // whoever uses the inode meets the error
   const Timestamp own{status.st_ctim.tv_sec, status.st_ctim.tv_nsec};
-  if (explains(noted, own) || in_flight_.contains(key)) return doubt;
-  if (status.st_nlink == 0 && keys_.is_indexed(key) == false) return Doubt::kNone;  // an update has removed it
-  if (notes_touch) {
-    const Note touched{own, own.seconds, static_cast<uint32_t>(own.nanoseconds), static_cast<uint32_t>(Doubt::kAll)};
-    warn_of_unwritten_note(key, save(slot, touched));
+  if (explains(noted, own) || in_flight_.contains(key)) return unverified;
+  if (status.st_nlink == 0 && keys_.is_indexed(key) == false)
+    return UnverifiedLevel::kNone;  // an update has removed it
+  if (notes_out_of_band_change) {
+    const Note out_of_band{own, own.seconds, static_cast<uint32_t>(own.nanoseconds),
+                           static_cast<uint32_t>(UnverifiedLevel::kAll)};
+    warn_of_unwritten_note(key, save(slot, out_of_band));
   }
-  return Doubt::kAll;
+  return UnverifiedLevel::kAll;
 }
 
-Result<void> CtimeTable::renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary, Doubt doubt) {
+Result<void> CtimeTable::renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary,
+                               UnverifiedLevel unverified) {
   Slot& slot = slot_of(key);
   const MutexLock lock(slot.mutex);
   struct stat status {};
@@ -94,8 +98,9 @@ Result<void> CtimeTable::renew(int fd, const InodeKey& key, const std::optional<
   if (status.st_nlink == 0 && keys_.is_indexed(key) == false) return {};
   const Timestamp own{status.st_ctim.tv_sec, status.st_ctim.tv_nsec}, shown = primary.value_or(own);
   Note noted = load(slot, key);
-  if (primary || noted.own != own) noted = {own, shown.seconds, static_cast<uint32_t>(shown.nanoseconds), noted.doubt};
-  noted.doubt = std::max(noted.doubt, static_cast<uint32_t>(doubt));
+  if (primary || noted.own != own)
+    noted = {own, shown.seconds, static_cast<uint32_t>(shown.nanoseconds), noted.unverified};
+  noted.unverified = std::max(noted.unverified, static_cast<uint32_t>(unverified));
   return save(slot, noted);
 }
 

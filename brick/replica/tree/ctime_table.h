@@ -3,7 +3,7 @@
 #include <array>
 #include <optional>
 
-#include "brick/replica/tree/doubt.h"
+#include "brick/replica/tree/unverified_level.h"
 #include "brick/replica/tree/in_flight.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/key_table.h"
@@ -29,7 +29,7 @@ class CtimeTable {
     Change& operator=(const Change&) = delete;
 
     const InodeKey& key() const { return key_; }
-    Doubt doubt() const { return doubt_; }
+    UnverifiedLevel unverified() const { return unverified_; }
     // Writes the note, unless `fd` is -1. `primary`: the set's ctime, if that is not the inode's own.
     Result<void> finish(int fd, const std::optional<Timestamp>& primary = {});
 
@@ -37,7 +37,7 @@ class CtimeTable {
     CtimeTable& table_;
     const int fd_;
     const InodeKey key_;
-    const Doubt doubt_;
+    const UnverifiedLevel unverified_;
     const size_t place_;  // in InFlight
     bool is_finished_ = false;
   };
@@ -56,21 +56,23 @@ class CtimeTable {
   Timestamp translate(const InodeKey& key, const Timestamp& own);
   Result<void> forget(const InodeKey& key);
 
-  Doubt doubt_of(int fd, const InodeKey& key) { return assess(fd, key, false); }
+  UnverifiedLevel unverified_level(int fd, const InodeKey& key) { return assess(fd, key, false); }
   // Spares that call where the inode's own ctime is at hand. False says nothing.
-  bool is_untouched(const InodeKey& key, const Timestamp& own);
-  // As doubt_of(). If another program changes the inode after this, lower_doubt() leaves it touched.
-  Doubt begin_comparison(int fd, const InodeKey& key) { return assess(fd, key, true); }
-  Result<void> lower_doubt(const InodeKey& key, Doubt to);
-  // Takes the present ctime for this replica's own work. The noted doubt stays, or rises to `doubt`.
-  Result<void> accept(int fd, const InodeKey& key, Doubt doubt = Doubt::kNone) { return renew(fd, key, {}, doubt); }
+  bool is_unmodified(const InodeKey& key, const Timestamp& own);
+  // As unverified_level(). If another program changes the inode after this, lower_unverified_level() leaves it touched.
+  UnverifiedLevel begin_comparison(int fd, const InodeKey& key) { return assess(fd, key, true); }
+  Result<void> lower_unverified_level(const InodeKey& key, UnverifiedLevel to);
+  // Takes the present ctime for this replica's own work. The noted doubt stays, or rises to `unverified`.
+  Result<void> accept(int fd, const InodeKey& key, UnverifiedLevel unverified = UnverifiedLevel::kNone) {
+    return renew(fd, key, {}, unverified);
+  }
 
  private:
   struct Note {
     Timestamp own;
     int64_t primary_seconds = 0;
     uint32_t primary_nanoseconds = 0;
-    uint32_t doubt = 0;
+    uint32_t unverified = 0;
 
     bool operator==(const Note&) const = default;
   };
@@ -81,8 +83,8 @@ class CtimeTable {
     Note note GUARDED_BY(mutex);
   };
 
-  Doubt assess(int fd, const InodeKey& key, bool notes_touch);
-  Result<void> renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary, Doubt doubt);
+  UnverifiedLevel assess(int fd, const InodeKey& key, bool notes_out_of_band_change);
+  Result<void> renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary, UnverifiedLevel unverified);
   Slot& slot_of(const InodeKey& key) { return slots_[store::InodeKeyHash()(key) % slots_.size()]; }
   bool explains(const Note& note, const Timestamp& own) const;
   Note load(Slot& slot, const InodeKey& key) REQUIRES(slot.mutex);

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "brick/base/result.h"
-#include "brick/replica/tree/doubt.h"
+#include "brick/replica/tree/unverified_level.h"
 #include "brick/replica/tree/item.h"
 
 namespace voldfs::replica {
@@ -14,20 +14,20 @@ class DamageSink {
 
   // False: this copy of the inode must not be served.
   virtual bool admits(const InodeKey&) { return true; }
-  virtual void met_unreadable(const Item&) {}
+  virtual void on_unreadable(const Item&) {}
   // The inode's record leads to nothing (Tree::is_lost). Returns whether that is damage.
-  virtual bool met_lost(const InodeKey&) { return false; }
+  virtual bool on_lost_inode(const InodeKey&) { return false; }
   // Another program has put something into the directory, and no comparison has moved that into the quarantine.
-  virtual void met_foreign(int /*dir*/, const InodeKey&) {}
+  virtual void on_foreign_entry(int /*dir*/, const InodeKey&) {}
   // The inode is more in doubt than `tolerated`, or is a directory with an entry that has no key. True: the copies
   // were compared, and this one stands. False: there is no other to compare with. EIO: it must not be used.
-  virtual Result<bool> vouch(int /*fd*/, const InodeKey&, Doubt /*tolerated*/) { return false; }
+  virtual Result<bool> verify_before_use(int /*fd*/, const InodeKey&, UnverifiedLevel /*tolerated*/) { return false; }
   // See store::Disk.
   virtual Result<void> check_copies(const Item&) { return {}; }
   // Another replica's copy may be damaged. Does not wait.
-  virtual void doubt_others(const InodeKey&) {}
+  virtual void suspect_other_copies(const InodeKey&) {}
   // The other replicas have read other data. EIO: this copy must not be used.
-  virtual Result<void> doubt_own(const Item&) { return {}; }
+  virtual Result<void> verify_own_copy(const Item&) { return {}; }
 
   static DamageSink& none() {
     static DamageSink sink;

@@ -32,7 +32,7 @@ std::optional<std::pair<uint64_t, uint64_t>> DeferredRanges::first_within(const 
   return found == files_.end() ? std::nullopt : found->second.first_within(begin, end);
 }
 
-void DeferredRanges::strike_off(const InodeKey& file, uint64_t begin, uint64_t end) {
+void DeferredRanges::mark_done(const InodeKey& file, uint64_t begin, uint64_t end) {
   const MutexLock lock(mutex_);
   const auto found = files_.find(file);
   if (found == files_.end()) return;

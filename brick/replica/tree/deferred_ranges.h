@@ -26,7 +26,7 @@ class DeferredRanges {
   bool has(const InodeKey& file) const { return first_within(file, 0, Item::kToEnd).has_value(); }
   std::optional<std::pair<uint64_t, uint64_t>> first_within(const InodeKey& file, uint64_t begin, uint64_t end) const;
   // All disks in sync have these bytes. Beyond kDeferredPiecesMax that may be forgotten, and they are sent again.
-  void strike_off(const InodeKey& file, uint64_t begin, uint64_t end);
+  void mark_done(const InodeKey& file, uint64_t begin, uint64_t end);
 
  private:
   std::atomic<unsigned> holders_{0};

@@ -29,7 +29,7 @@ InFlight::~InFlight() {
   if (file_ != nullptr) store::unmap_file(file_, sizeof(File));
 }
 
-Result<InFlight::Remains> InFlight::open(int folder) {
+Result<InFlight::Leftovers> InFlight::open(int folder) {
   static_assert(sizeof(File) == 4096);
   const MutexLock lock(mutex_);
   if (file_ == nullptr) {
@@ -37,11 +37,11 @@ Result<InFlight::Remains> InFlight::open(int folder) {
     if (!memory) return fail(memory.error());
     file_ = static_cast<File*>(*memory);
   }
-  Remains remains;
-  if (file_->position.second != 0) remains.position = {file_->position.term, file_->position.second};
+  Leftovers leftovers;
+  if (file_->position.second != 0) leftovers.position = {file_->position.term, file_->position.second};
   for (const File::Pair& inode : file_->inodes)
-    if (inode.second != 0) remains.inodes.push_back({inode.term, inode.second});
-  return remains;
+    if (inode.second != 0) leftovers.inodes.push_back({inode.term, inode.second});
+  return leftovers;
 }
 
 void InFlight::clear() {

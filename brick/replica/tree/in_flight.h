@@ -14,7 +14,7 @@ namespace voldfs::replica {
 // stored into a mapped file, which outlives a kill but not a power loss. Any thread.
 class InFlight {
  public:
-  struct Remains {
+  struct Leftovers {
     Position position;
     std::vector<InodeKey> inodes;
   };
@@ -25,7 +25,7 @@ class InFlight {
   InFlight& operator=(const InFlight&) = delete;
 
   // Maps the file in `folder`, and returns what the last process has left there. Call it while nothing changes.
-  Result<Remains> open(int folder);
+  Result<Leftovers> open(int folder);
   // Call when the inodes of those remains are dealt with.
   void clear();
 

@@ -32,7 +32,7 @@ void Prefetcher::read(std::span<const Item> items) {
   all.wait();
 }
 
-void Prefetcher::read_notes(int inode, const InodeKey& key) const { tree_.ctimes().doubt_of(inode, key); }
+void Prefetcher::read_notes(int inode, const InodeKey& key) const { tree_.ctimes().unverified_level(inode, key); }
 
 void Prefetcher::read_entry(int dir, const char* name) const {
   const unique_fd inode(::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));

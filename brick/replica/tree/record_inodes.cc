@@ -129,7 +129,7 @@ Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& inode, 
   const auto reader = open_entry(inode.fd, "");
   if (!reader) return fail(reader.error());
   const KeyedInode file{reader->get(), inode.key};
-  if (auto vouched = recorder.vouch(file, Doubt::kUnconfirmed); !vouched) return vouched;
+  if (auto verified = recorder.verify_before_use(file, UnverifiedLevel::kUnconfirmed); !verified) return verified;
   while (range) {
     const uint64_t next = range->first;
     const auto sent = fetch_extent(file.fd, next, range->second).and_then([&](const Extent& extent) {
@@ -140,7 +140,7 @@ Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& inode, 
   }
   // An fsync may have returned since the blackout, and then what is read must outlast the next one. This disk has it.
   return recorder.sink.sync(file.key, SyncScope::kData, [] { return Result<void>(); }).map([&] {
-    recorder.deferred->strike_off(file.key, begin, end);
+    recorder.deferred->mark_done(file.key, begin, end);
   });
 }
 

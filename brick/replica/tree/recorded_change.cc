@@ -18,19 +18,19 @@ tl::unexpected<Error> Recorder::report(Error error, std::span<const Item> items)
 tl::unexpected<Error> Recorder::report_read(Error error, const Item& item) {
   const store::RootScope root;
   if (!is_damage(error, tree.dot())) return report(error, {&item, 1});
-  damage.met_unreadable(item);
+  damage.on_unreadable(item);
   return fail(EIO);
 }
 
 tl::unexpected<Error> Recorder::report_mount(int at, const char* path) {
   if (const auto dir = tree.key_at(at, *path == '\0' ? ".." : ""))
-    damage.met_unreadable({Item::Kind::kEntry, *dir, path});
+    damage.on_unreadable({Item::Kind::kEntry, *dir, path});
   return fail(EIO);
 }
 
 Result<void> Recorder::check_in_tree(const KeyedInode& inode) {
   if (!tree.is_moved_out(inode.fd, inode.key, true)) return {};
-  return fail(damage.met_lost(inode.key) ? EIO : ESTALE);
+  return fail(damage.on_lost_inode(inode.key) ? EIO : ESTALE);
 }
 
 Result<InodeKey> Recorder::ensure_key(int at, const char* path) {
@@ -39,9 +39,9 @@ Result<InodeKey> Recorder::ensure_key(int at, const char* path) {
   return damage.admits(*key) ? key : fail(EIO);
 }
 
-Result<void> Recorder::vouch(const KeyedInode& inode, Doubt tolerated) {
-  if (inode.key.is_none() || tree.ctimes().doubt_of(inode.fd, inode.key) <= tolerated) return {};
-  return damage.vouch(inode.fd, inode.key, tolerated).map([](bool) {});
+Result<void> Recorder::verify_before_use(const KeyedInode& inode, UnverifiedLevel tolerated) {
+  if (inode.key.is_none() || tree.ctimes().unverified_level(inode.fd, inode.key) <= tolerated) return {};
+  return damage.verify_before_use(inode.fd, inode.key, tolerated).map([](bool) {});
 }
 
 // A ctime from a clock that is ahead of ours is not used, because the next change would take it back.
@@ -62,7 +62,7 @@ RecordedChange::~RecordedChange() {
 
 Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes, const InodeKey& other) {
   for (const KeyedInode& inode : inodes_)
-    if (auto vouched = recorder_.vouch(inode); !vouched) return vouched;
+    if (auto verified = recorder_.verify_before_use(inode); !verified) return verified;
   const auto ticket = recorder_.sink.begin(items_, data_bytes);
   if (!ticket) return fail(ticket.error());
   ticket_ = *ticket;

@@ -47,7 +47,7 @@ struct Recorder {
   // Of `path` in `at`, or of `at`. EIO: this copy of the inode is withheld.
   Result<InodeKey> ensure_key(int at, const char* path = "");
   // Has the copies compared if the inode is more in doubt than `tolerated`. Outside of any change.
-  Result<void> vouch(const KeyedInode& inode, Doubt tolerated = Doubt::kData);
+  Result<void> verify_before_use(const KeyedInode& inode, UnverifiedLevel tolerated = UnverifiedLevel::kData);
   // See store::Disk::reported_ctime().
   Timestamp reported_ctime(int at, const char* path, const Timestamp& own);
 };

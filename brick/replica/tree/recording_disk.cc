@@ -32,7 +32,7 @@ Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
 
 // An entry without a key is being made, or is from before the brick had replicas, or is another program's. That
 // is never served: the result is ENOENT once it is in the quarantine.
-Result<void> vouch_for_keyless(Recorder& recorder, int dir, const char* name) {
+Result<void> verify_keyless_entry(Recorder& recorder, int dir, const char* name) {
   Tree& tree = recorder.tree;
   const auto is_keyless = [&] {
     const MutexLock no_creation(recorder.namespace_lock);
@@ -40,9 +40,10 @@ Result<void> vouch_for_keyless(Recorder& recorder, int dir, const char* name) {
   };
   const auto key = tree.key_of(dir);
   if (!key || !is_entry_name(name) || Tree::is_local(*key, name) || !is_keyless()) return {};
-  if (const auto vouched = recorder.damage.vouch(dir, *key, Doubt::kData); !vouched) return fail(vouched.error());
-  const auto is_foreign = [&] { return tree.has_appeared(dir, *key, name) && is_keyless(); };
-  if (is_foreign()) recorder.damage.met_foreign(dir, *key);
+  if (const auto verified = recorder.damage.verify_before_use(dir, *key, UnverifiedLevel::kData); !verified)
+    return fail(verified.error());
+  const auto is_foreign = [&] { return tree.was_created_out_of_band(dir, *key, name) && is_keyless(); };
+  if (is_foreign()) recorder.damage.on_foreign_entry(dir, *key);
   return is_foreign() ? fail(EIO) : call_result(::faccessat(dir, name, F_OK, AT_SYMLINK_NOFOLLOW | AT_EACCESS));
 }
 
@@ -172,8 +173,9 @@ int RecordingDisk::set_flags(int fd, int flags) {
 ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
   const auto key = recorder_->tree.key_of(fd);
   if (key && !recorder_->damage.admits(*key)) return with_errno(Error(EIO));
-  if (const auto vouched = recorder_->vouch({fd, key.value_or(InodeKey())}, Doubt::kUnconfirmed); !vouched)
-    return with_errno(vouched.error());
+  if (const auto verified = recorder_->verify_before_use({fd, key.value_or(InodeKey())}, UnverifiedLevel::kUnconfirmed);
+      !verified)
+    return with_errno(verified.error());
   const auto begin = static_cast<uint64_t>(offset);
   if (const auto reconciled = reconcile(fd, begin, begin + out.size()); !reconciled)
     return with_errno(reconciled.error());
@@ -231,10 +233,10 @@ Result<InodeKey> RecordingDisk::compare_source(int fd, uint64_t offset, size_t s
   const auto state =
       reconcile(fd, offset, offset + size).and_then([&] { return recorder_->sink.read_everywhere(range, read); });
   if (!state) return fail(state.error());
-  if (*state == SourceState::kOtherInDoubt) recorder_->damage.doubt_others(*key);
-  if (*state != SourceState::kOwnInDoubt) return *state == SourceState::kShared ? *key : InodeKey();
+  if (*state == SourceState::kOtherSuspect) recorder_->damage.suspect_other_copies(*key);
+  if (*state != SourceState::kOwnSuspect) return *state == SourceState::kShared ? *key : InodeKey();
   // The comparison reads the disks, and so must the copy.
-  return recorder_->damage.doubt_own(range.item()).map([&] {
+  return recorder_->damage.verify_own_copy(range.item()).map([&] {
     ::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     return InodeKey();
   });
@@ -271,13 +273,13 @@ void RecordingDisk::store_mapped(const InodeKey& file, uint64_t offset, std::spa
   recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes}, {});
 }
 
-void RecordingDisk::redate_at_secondaries(const InodeKey& inode) {
+void RecordingDisk::update_ctime_at_secondaries(const InodeKey& inode) {
   RecordedChange recorded(*recorder_, {}, {});
   if (!recorded.begin(inode)) std::abort();  // as above
   recorded.append({.op = TreeUpdate::Op::kStore, .inodes = {{inode}}}, std::array{InodeCtime{inode, time_of_day()}});
 }
 
-Result<void> RecordingDisk::redate(const InodeKey& file) {
+Result<void> RecordingDisk::update_ctime(const InodeKey& file) {
   const auto fd = recorder_->tree.open_inode(file, O_PATH, S_IFREG);
   if (!fd) return fail(fd.error());
   struct stat stat {};
@@ -315,11 +317,11 @@ Result<void> RecordingDisk::vouch(int at, const char* path, const timespec* ctim
   const auto key = tree.key_at(at, path);
   if (key == fail(EXDEV)) return recorder_->report_mount(at, path);
   if (!key)
-    return key.error().code == ENODATA && *path != '\0' ? vouch_for_keyless(*recorder_, at, path) : Result<void>();
-  if (ctime != nullptr && tree.ctimes().is_untouched(*key, {ctime->tv_sec, ctime->tv_nsec})) return {};
-  if (*path == '\0') return recorder_->vouch({at, *key});
+    return key.error().code == ENODATA && *path != '\0' ? verify_keyless_entry(*recorder_, at, path) : Result<void>();
+  if (ctime != nullptr && tree.ctimes().is_unmodified(*key, {ctime->tv_sec, ctime->tv_nsec})) return {};
+  if (*path == '\0') return recorder_->verify_before_use({at, *key});
   const auto inode = tree.open_inode(*key, O_PATH);
-  return inode ? recorder_->vouch({inode->get(), *key}) : Result<void>();
+  return inode ? recorder_->verify_before_use({inode->get(), *key}) : Result<void>();
 }
 
 // The change names no inode to be vouched for, because it is a part of that comparison.
@@ -369,8 +371,9 @@ Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, i
   auto fd = recorder_->tree.open_inode(key, flags, type);
   if (!fd && fd.error().code != ESTALE) return recorder_->report_read(fd.error(), {Item::Kind::kAttributes, key});
   if (!fd && S_ISDIR(type) && recorder_->tree.is_indexed(key) == false) return fail(ENOENT);
-  if (!fd) return fail(recorder_->tree.is_lost(key).value_or(true) && recorder_->damage.met_lost(key) ? EIO : ESTALE);
-  if (const auto vouched = recorder_->vouch({fd->get(), key}); !vouched) return fail(vouched.error());
+  if (!fd)
+    return fail(recorder_->tree.is_lost(key).value_or(true) && recorder_->damage.on_lost_inode(key) ? EIO : ESTALE);
+  if (const auto verified = recorder_->verify_before_use({fd->get(), key}); !verified) return fail(verified.error());
   if (!S_ISREG(type) || (flags & O_ACCMODE) == O_RDONLY) return fd;
   if (const auto in_tree = recorder_->check_in_tree({fd->get(), key}); !in_tree) return fail(in_tree.error());
   return record_size_check(*recorder_, {fd->get(), key}).and_then([&] { return std::move(fd); });

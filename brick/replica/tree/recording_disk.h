@@ -68,9 +68,9 @@ class RecordingDisk final : public store::Disk {
   // Gives all copies of the directory the mtime `wanted`, or this copy's if a client has changed that from `seen`.
   Result<void> restore_mtime(const InodeKey& dir, const Timestamp& seen, const Timestamp& wanted);
   // Gives the inode the present time as its ctime, on the secondaries alone. Nothing of this replica's copy is sent.
-  void redate_at_secondaries(const InodeKey& inode);
+  void update_ctime_at_secondaries(const InodeKey& inode);
   // The same on all replicas, for a regular file.
-  Result<void> redate(const InodeKey& file);
+  Result<void> update_ctime(const InodeKey& file);
 
  private:
   // Before a copy. Returns the file's key if all replicas have these bytes in memory now, and otherwise none.

@@ -85,7 +85,7 @@ Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, un
       is_on_bind_mount_(mount_entry_of(root).value_or(MountEntry{}).root.size() > 1),
       folder_(std::move(folder)),
       keys_(std::move(keys)),
-      erasure_(std::make_unique<ErasureWatch>(root, keys_->index())),
+      metadata_watch_(std::make_unique<MetadataWatch>(root, keys_->index())),
       in_flight_(std::make_unique<InFlight>()),
       ctimes_(std::make_unique<CtimeTable>(std::move(ctimes), *keys_, *in_flight_)),
       digests_(std::make_unique<DigestTable>(std::move(digests))),
@@ -99,9 +99,9 @@ bool Tree::is_local(const InodeKey& dir, std::string_view name) {
 
 bool Tree::is_damage(Error error) const { return error.code == EXDEV || voldfs::is_damage(error, dot_); }
 
-bool Tree::has_appeared(int dir, const InodeKey& key, const char* name) const {
+bool Tree::was_created_out_of_band(int dir, const InodeKey& key, const char* name) const {
   struct statx entry {};
-  return ctimes_->doubt_of(dir, key) > Doubt::kUnconfirmed &&
+  return ctimes_->unverified_level(dir, key) > UnverifiedLevel::kUnconfirmed &&
          ::statx(dir, name, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &entry) == 0 && (entry.stx_mask & STATX_BTIME) &&
          Timestamp{entry.stx_btime.tv_sec, entry.stx_btime.tv_nsec} > ctimes_->watched_from();
 }
@@ -122,7 +122,7 @@ Result<std::string> Tree::cached_path(int fd) const {
 }
 
 // The kernel always knows the path of a directory. A move changes the ctime.
-bool Tree::is_moved_out(int fd, const InodeKey& key, bool if_in_doubt) const {
+bool Tree::is_moved_out(int fd, const InodeKey& key, bool if_uncertain) const {
   const auto path = key > store::kDotKey ? cached_path(fd) : "/";
   const auto stat = path == fail(EXDEV) || path == fail(ENOENT) ? read_stat(fd) : fail(ENOENT);
   if (!stat || S_ISDIR(stat->mode)) return stat && stat->links != 0;
@@ -130,8 +130,9 @@ bool Tree::is_moved_out(int fd, const InodeKey& key, bool if_in_doubt) const {
     const std::string outside = store::MagicLink(fd).target();
     return key_at(AT_FDCWD, outside.substr(0, outside.rfind('/') + 1).c_str()).has_value();
   }
-  const bool is_in_doubt = if_in_doubt && is_on_bind_mount_ && ctimes_->doubt_of(fd, key) != Doubt::kNone;
-  return stat->links == 1 && (path == fail(EXDEV) || is_in_doubt);
+  const bool is_uncertain =
+      if_uncertain && is_on_bind_mount_ && ctimes_->unverified_level(fd, key) != UnverifiedLevel::kNone;
+  return stat->links == 1 && (path == fail(EXDEV) || is_uncertain);
 }
 
 Result<std::set<InodeKey>> Tree::mapped_files() const {

@@ -11,7 +11,7 @@
 #include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/replica/tree/erasure_watch.h"
+#include "brick/replica/tree/metadata_watch.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/key_table.h"
 
@@ -42,21 +42,21 @@ class Tree {
   CtimeTable& ctimes() const { return *ctimes_; }
   DigestTable& digests() const { return *digests_; }
   InFlight& in_flight() const { return *in_flight_; }
-  ErasureWatch& erasure() const { return *erasure_; }
+  MetadataWatch& metadata_watch() const { return *metadata_watch_; }
 
   // Whether the error says that a part of this copy cannot be read, although its file system works. That includes
   // EXDEV, which means that something is mounted on it.
   bool is_damage(Error error) const;
   // Whether the entry `name` was born after this replica's first start, in a directory that another program has
   // touched.
-  bool has_appeared(int dir, const InodeKey& key, const char* name) const;
+  bool was_created_out_of_band(int dir, const InodeKey& key, const char* name) const;
   // The inode's path from the root, such as "/a/b". A file handle also opens what has been moved out of the tree, and
   // the result is then EXDEV. ENOENT: the kernel knows no path, as of a file that nobody has looked up for a while.
   Result<std::string> cached_path(int fd) const;
   // Whether the inode's only name, or a directory that holds it, is known to lie outside of the tree. On a bind mount
-  // that is not known of a file, and `if_in_doubt` is the result for a touched one. An old descriptor of a file may
+  // that is not known of a file, and `if_uncertain` is the result for a touched one. An old descriptor of a file may
   // have no path, so open it anew.
-  bool is_moved_out(int fd, const InodeKey& key, bool if_in_doubt = false) const;
+  bool is_moved_out(int fd, const InodeKey& key, bool if_uncertain = false) const;
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);
   // The files that a primary changes through mappings. No log and no note tells of those changes.
@@ -114,7 +114,7 @@ class Tree {
   const bool is_on_bind_mount_;
   const unique_fd folder_;
   const std::unique_ptr<KeyMap> keys_;
-  const std::unique_ptr<ErasureWatch> erasure_;
+  const std::unique_ptr<MetadataWatch> metadata_watch_;
   const std::unique_ptr<InFlight> in_flight_;
   const std::unique_ptr<CtimeTable> ctimes_;
   const std::unique_ptr<DigestTable> digests_;

@@ -17,10 +17,10 @@ void UpdateNotes::begin(const InodeKey& key) {
 
 void UpdateNotes::begin_new(const InodeKey& key) { changes_.emplace_back(tree_.ctimes(), -1, key, /*is_new=*/true); }
 
-Result<void> UpdateNotes::pass_doubt(const InodeKey& from, const InodeKey& to) {
+Result<void> UpdateNotes::propagate_unverified_level(const InodeKey& from, const InodeKey& to) {
   const CtimeTable::Change* const source = find(from);
-  if (source == nullptr || source->doubt() != Doubt::kAll) return {};
-  return descriptors_.get(to).and_then([&](int fd) { return tree_.ctimes().accept(fd, to, Doubt::kAll); });
+  if (source == nullptr || source->unverified() != UnverifiedLevel::kAll) return {};
+  return descriptors_.get(to).and_then([&](int fd) { return tree_.ctimes().accept(fd, to, UnverifiedLevel::kAll); });
 }
 
 // The cache has dropped an inode that the update has removed.

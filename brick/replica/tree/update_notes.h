@@ -22,7 +22,7 @@ class UpdateNotes {
   void begin_new(const InodeKey& key);
 
   // If `from` was touched, so is `to` from now on.
-  Result<void> pass_doubt(const InodeKey& from, const InodeKey& to);
+  Result<void> propagate_unverified_level(const InodeKey& from, const InodeKey& to);
   // `ctimes`: the primary's.
   Result<void> finish(std::span<const InodeCtime> ctimes);
 

@@ -29,11 +29,11 @@ Result<std::unordered_set<uint64_t>> changed_names(const ChangeLog& log, uint64_
 
 // A change is logged when it ends. So one that is before the first seal is on all copies before they are read, and any
 // other that a copy shows is before the second.
-Result<std::vector<Reading>> read_quiet_names(Panel& panel, HealHost& host, const Probe& probe) {
-  ChangeLog& log = panel.own_changes();
+Result<std::vector<Reading>> read_quiet_names(ComparisonGroup& group, HealHost& host, const Probe& probe) {
+  ChangeLog& log = group.own_changes();
   const uint64_t first_block = log.seal();
   if (!host.catch_up()) return fail(ECANCELED);
-  auto listings = panel.read_names(probe);
+  auto listings = group.read_names(probe);
   if (!listings) return fail(listings.error());
   host.settled_position();
   const auto changed = changed_names(log, first_block, log.seal(), probe);
@@ -43,10 +43,11 @@ Result<std::vector<Reading>> read_quiet_names(Panel& panel, HealHost& host, cons
   readings.reserve(listings->size());
   for (auto& [reading, entries] : *listings) {
     if (reading.is_readable()) {
-      Reading sum{.doubt = reading.doubt};
+      Reading sum{.unverified = reading.unverified};
       for (const EntryDigest& entry : entries)
         if (!changed->contains(entry.name)) entry.add_to(sum);
-      reading = {std::max(sum.digest, Reading::kEmpty), sum.weight, std::max(sum.core, Reading::kEmpty), sum.doubt};
+      reading = {std::max(sum.digest, Reading::kEmpty), sum.weight, std::max(sum.core, Reading::kEmpty),
+                 sum.unverified};
     }
     readings.push_back(reading);
   }

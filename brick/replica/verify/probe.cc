@@ -108,11 +108,11 @@ Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Pro
   const bool begins = probe.kind == Item::Kind::kAttributes;
   if (begins && hooks.before_directory && S_ISDIR(inode->state.stat.mode))
     hooks.before_directory(inode->fd.get(), probe.inode);
-  const Doubt doubt = begins ? tree.ctimes().begin_comparison(inode->fd.get(), probe.inode)
-                             : tree.ctimes().doubt_of(inode->fd.get(), probe.inode);
-  if (begins && doubt != Doubt::kNone) inode = open_linked(tree, probe.inode);
+  const UnverifiedLevel unverified = begins ? tree.ctimes().begin_comparison(inode->fd.get(), probe.inode)
+                                            : tree.ctimes().unverified_level(inode->fd.get(), probe.inode);
+  if (begins && unverified != UnverifiedLevel::kNone) inode = open_linked(tree, probe.inode);
   auto reading = inode ? digest_inode(tree, quarantine, probe, *inode, buffer, hooks) : fail(inode.error());
-  if (reading) reading->doubt = doubt;
+  if (reading) reading->unverified = unverified;
   return reading;
 }
 
@@ -153,7 +153,8 @@ Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantin
     const auto found = digest_probe(tree, quarantine, probe, buffer->bytes, hooks);
     if (found) {
       readings.push_back({std::max(found->digest, Reading::kEmpty), found->weight,
-                          std::max(found->core, Reading::kEmpty), found->doubt, found->former_digest, 0, found->mtime});
+                          std::max(found->core, Reading::kEmpty), found->unverified, found->former_digest, 0,
+                          found->mtime});
     } else if (found.error().code == ESTALE) {
       const auto is_indexed = tree.is_indexed(probe.inode);
       if (!is_indexed) return fail(is_indexed.error());

@@ -9,7 +9,7 @@
 #include "brick/replica/heal/quarantine.h"
 #include "brick/replica/heal/tree_reading.h"
 #include "brick/replica/log/varint.h"
-#include "brick/replica/tree/doubt.h"
+#include "brick/replica/tree/unverified_level.h"
 
 namespace voldfs::replica {
 
@@ -34,11 +34,11 @@ struct Reading {
   uint64_t digest = kAbsent;
   // Of entries: 2 for each with a key, or 1 if that is withheld. Of an absent inode: 1 if it is lost or marked.
   uint64_t weight = 0;
-  // With kLinkDoubts; otherwise 0. `core` is the digest without what a new file changes: the mtime, and the entries
+  // With kLinkOutOfBand; otherwise 0. `core` is the digest without what a new file changes: the mtime, and the entries
   // that have no key.
   uint64_t core = 0;
-  Doubt doubt = Doubt::kNone;
-  uint64_t former_digest = 0;        // as releases without kLinkDoubts compute it, with the host's own attributes
+  UnverifiedLevel unverified = UnverifiedLevel::kNone;
+  uint64_t former_digest = 0;        // as releases without kLinkOutOfBand compute it, with the host's own attributes
   int error = 0;                     // with kUnreadable: an errno that says nothing about the copy
   std::optional<Timestamp> mtime{};  // of a directory's attributes, with kLinkMtimes
 

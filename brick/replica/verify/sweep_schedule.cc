@@ -55,7 +55,7 @@ Result<void> SweepSchedule::create(int folder) {
 }
 
 SweepSchedule::SweepSchedule(int folder) : folder_(folder), swept_ms_(boottime_ms()) {
-  owed_.add(store::kRootKey, kEndOfKeys);
+  remaining_.add(store::kRootKey, kEndOfKeys);
   passes_.daily.began_at = passes_.daily.ended_at = std::time(nullptr);
   const auto stored = open_log_file(folder, kPassesFile, O_RDONLY).and_then([](const unique_fd& file) {
     return read_block(file.get(), kPassesBlock);
@@ -67,13 +67,13 @@ SweepSchedule::SweepSchedule(int folder) : folder_(folder), swept_ms_(boottime_m
 
 SweepSchedule::Due SweepSchedule::due() {
   const MutexLock lock(mutex_);
-  if (owed_.empty() && std::exchange(is_requested_, false)) {
-    owed_.add(store::kRootKey, kEndOfKeys);
+  if (remaining_.empty() && std::exchange(is_requested_, false)) {
+    remaining_.add(store::kRootKey, kEndOfKeys);
     cursor_ = store::kRootKey;
   }
-  if (owed_.empty()) return {};
-  const auto ahead = owed_.first_within(cursor_, kEndOfKeys);
-  return {Depth::kMetadata, ahead ? ahead->first : owed_.begin()->first};
+  if (remaining_.empty()) return {};
+  const auto ahead = remaining_.first_within(cursor_, kEndOfKeys);
+  return {Depth::kMetadata, ahead ? ahead->first : remaining_.begin()->first};
 }
 
 void SweepSchedule::request() {
@@ -83,17 +83,17 @@ void SweepSchedule::request() {
 
 void SweepSchedule::advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
   const MutexLock lock(mutex_);
-  const bool has_owed = !owed_.empty();
-  owed_.remove(from, limit);
-  if (owed_.empty() && (has_owed || limit == kEndOfKeys)) swept_ms_ = boottime_ms();
+  const bool has_owed = !remaining_.empty();
+  remaining_.remove(from, limit);
+  if (remaining_.empty() && (has_owed || limit == kEndOfKeys)) swept_ms_ = boottime_ms();
   if (depth != Depth::kMetadata) return;
   cursor_ = limit == kEndOfKeys ? store::kRootKey : limit;
   save();
 }
 
-RangeSet<InodeKey> SweepSchedule::owed() const {
+RangeSet<InodeKey> SweepSchedule::remaining() const {
   const MutexLock lock(mutex_);
-  return owed_;
+  return remaining_;
 }
 
 Passes SweepSchedule::passes() const {

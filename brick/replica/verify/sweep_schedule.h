@@ -72,7 +72,7 @@ class SweepSchedule {
   // The inodes in [from, limit) have been compared.
   void advance(Depth depth, const InodeKey& from, const InodeKey& limit);
   // What is left of the sweep.
-  RangeSet<InodeKey> owed() const;
+  RangeSet<InodeKey> remaining() const;
 
   Passes passes() const;
   // Keeps the later of each, and returns the result.
@@ -91,7 +91,7 @@ class SweepSchedule {
   const int folder_;
   std::atomic<int64_t> swept_ms_;          // of boottime_ms(), which a step of the clock does not change
   mutable Mutex<LockLevel::kLeaf> mutex_;  // held across writes into the page cache
-  RangeSet<InodeKey> owed_ GUARDED_BY(mutex_);
+  RangeSet<InodeKey> remaining_ GUARDED_BY(mutex_);
   InodeKey cursor_ GUARDED_BY(mutex_) = store::kRootKey;  // of the set's sweeps
   Passes passes_ GUARDED_BY(mutex_);
   bool is_requested_ GUARDED_BY(mutex_) = false, is_saved_ GUARDED_BY(mutex_) = true;

@@ -29,8 +29,8 @@ bool are_all_equal(std::span<const Reading> readings) {
   });
 }
 
-bool is_touched_somewhere(std::span<const Reading> readings) {
-  return std::ranges::any_of(readings, [](const Reading& each) { return each.doubt != Doubt::kNone; });
+bool is_modified_on_any_replica(std::span<const Reading> readings) {
+  return std::ranges::any_of(readings, [](const Reading& each) { return each.unverified != UnverifiedLevel::kNone; });
 }
 
 // Which copies are absent, unreadable, or equal to each other.
@@ -67,18 +67,18 @@ bool is_removed_somewhere(const Mismatch& mismatch) {
 // shows in the entries of its directory.
 class TreeVerifier {
  public:
-  TreeVerifier(Tree& tree, Panel& panel, HealHost& host, VerifyProgress& progress, const VerifyScope& scope)
-      : tree_(tree), panel_(panel), host_(host), progress_(progress), scope_(scope) {}
+  TreeVerifier(Tree& tree, ComparisonGroup& group, HealHost& host, VerifyProgress& progress, const VerifyScope& scope)
+      : tree_(tree), group_(group), host_(host), progress_(progress), scope_(scope) {}
 
   Result<Comparison> run() {
     if (scope_.has_all_copies) host_.settled_position();  // a write moves the ctime before it changes the data
-    const auto end = sweep().and_then([&](const InodeKey& swept) { return finish_touched(swept); });
+    const auto end = sweep().and_then([&](const InodeKey& swept) { return finish_out_of_band(swept); });
     if (!end) return fail(end.error());
     Comparison comparison{{}, *end, skipped_};
     for (auto& [key, mismatches] : found_)
-      comparison.differences.push_back({key, std::move(mismatches), std::vector<Evidence>(panel_.voters().size())});
-    if (!scope_.weighs) return comparison;
-    return panel_.weigh(comparison.differences).map([&] { return std::move(comparison); });
+      comparison.differences.push_back({key, std::move(mismatches), std::vector<Evidence>(group_.voters().size())});
+    if (!scope_.collects_evidence) return comparison;
+    return group_.collect_evidence(comparison.differences).map([&] { return std::move(comparison); });
   }
 
  private:
@@ -93,7 +93,8 @@ class TreeVerifier {
       if (keys->empty()) return kEndOfKeys;
       for (const InodeKey& key : *keys) {
         if (key >= limit) return kEndOfKeys;
-        if (found_.size() >= kDifferencesMax || touched_.size() >= kDifferencesMax || pace_ != Pace::kGoOn) return key;
+        if (found_.size() >= kDifferencesMax || out_of_band_.size() >= kDifferencesMax || pace_ != Pace::kGoOn)
+          return key;
         if (const auto added = add_inode(key, scope_.depth); !added) return fail(added.error());
         if (pace_ == Pace::kEndNow) return abandon(key);
       }
@@ -102,12 +103,12 @@ class TreeVerifier {
   }
 
   // Ends the doubts about the touched inodes before `end` whose copies are equal. Returns how far it has come.
-  Result<InodeKey> finish_touched(InodeKey end) {
+  Result<InodeKey> finish_out_of_band(InodeKey end) {
     if (const auto done = check_batch({}); !done) return fail(done.error());
-    const auto mapped = touched_.empty() ? std::set<InodeKey>() : tree_.mapped_files();
+    const auto mapped = out_of_band_.empty() ? std::set<InodeKey>() : tree_.mapped_files();
     if (!mapped) return fail(mapped.error());
     std::vector<InodeKey> equal;
-    for (const InodeKey& key : std::set(touched_)) {
+    for (const InodeKey& key : std::set(out_of_band_)) {
       if (key >= end || found_.contains(key) || mapped->contains(key)) continue;
       if (scope_.depth != Depth::kAll) {
         const auto added = pace_ == Pace::kEndNow ? Result<void>() : add_inode(key, Depth::kAll);
@@ -120,7 +121,7 @@ class TreeVerifier {
     std::erase_if(equal, [&](const InodeKey& key) { return found_.contains(key) || unproven_.contains(key); });
     if (!equal.empty())
       spdlog::info("touched_copies_match inodes={} first={}:{}", equal.size(), equal[0].term, equal[0].serial);
-    return panel_.vouch(equal).map([&] { return end; });
+    return group_.mark_verified(equal).map([&] { return end; });
   }
 
   // A part of an inode proves nothing. Returns `key`.
@@ -136,7 +137,7 @@ class TreeVerifier {
     if (!inode) return add({Item::Kind::kAttributes, key}, 0);
     const uint64_t first = key == scope_.from && depth == scope_.depth ? scope_.from_offset : 0;
     if (first == 0) ++progress_.inodes;
-    panel_.rest();
+    group_.rest();
     struct stat status {};
     if (::fstat(inode->get(), &status) != 0) return fail_errno();
     const bool is_whole = depth == Depth::kAll || (depth == Depth::kUndigested && needs_digest(key, status));
@@ -187,8 +188,8 @@ class TreeVerifier {
   WalkCursor cursor_after(const Probe& last) const {
     WalkCursor cursor{last.inode, last.kind == Item::Kind::kData ? last.end : 0};
     if (!found_.empty()) cursor = std::min(cursor, WalkCursor{found_.begin()->first});
-    if (touched_.empty() || scope_.depth == Depth::kAll) return cursor;
-    return std::min(cursor, WalkCursor{*touched_.begin()});
+    if (out_of_band_.empty() || scope_.depth == Depth::kAll) return cursor;
+    return std::min(cursor, WalkCursor{*out_of_band_.begin()});
   }
 
   // `unfinished` may get further probes.
@@ -197,10 +198,10 @@ class TreeVerifier {
     if (auto done = compare(std::exchange(batch_, {})).and_then([&](const auto& first) { return recheck(first); });
         !done)
       return done;
-    std::vector<Panel::Digests> matched;
+    std::vector<ComparisonGroup::Digests> matched;
     for (; !matching_.empty() && matching_.begin()->first != unfinished; matching_.erase(matching_.begin()))
       matched.push_back(matching_.begin()->second);
-    return panel_.confirm(matched);
+    return group_.confirm(matched);
   }
 
   // The replicas are at different positions, so a mismatch may be a change in flight. A bad sector is not read again,
@@ -210,7 +211,7 @@ class TreeVerifier {
     std::set<uint64_t> own_digests;
     for (const Mismatch& mismatch : first) {
       own_digests.insert(mismatch.readings.front().digest);
-      const bool has_names = mismatch.probe.kind == Item::Kind::kEntry && panel_.has_passes() &&
+      const bool has_names = mismatch.probe.kind == Item::Kind::kEntry && group_.supports_passes() &&
                              std::ranges::count(mismatch.readings, Reading::kAbsent, &Reading::digest) == 0;
       if (!may_be_in_flight(mismatch) || find_alike(mismatch) != nullptr) keep(mismatch);
       else (has_names ? listings : probes).push_back(mismatch.probe);
@@ -223,7 +224,7 @@ class TreeVerifier {
 
   // A directory that has just been removed, or that the change log cannot tell of, is looked at as anything else.
   Result<void> recheck_names(const Probe& probe) {
-    auto readings = read_quiet_names(panel_, host_, probe);
+    auto readings = read_quiet_names(group_, host_, probe);
     if (!readings && readings.error().code != ERANGE && readings.error().code != EBADMSG) return fail(readings.error());
     const auto is_unclear = [](const Reading& each) { return each.digest == Reading::kAbsent || each.error != 0; };
     if (!readings || std::ranges::any_of(*readings, is_unclear)) return recheck_frozen({probe}, {});
@@ -237,7 +238,7 @@ class TreeVerifier {
     const auto second = compare(std::exchange(probes, {}));
     if (!second) return fail(second.error());
     for (const Mismatch& mismatch : *second) {
-      if (!scope_.skips_busy || is_touched_somewhere(mismatch.readings) ||
+      if (!scope_.skips_busy || is_modified_on_any_replica(mismatch.readings) ||
           own_digests.contains(mismatch.readings.front().digest))
         probes.push_back(mismatch.probe);
     }
@@ -246,9 +247,9 @@ class TreeVerifier {
       if (!host_.catch_up()) return fail(ECANCELED);
       const TimedFreeze freeze(host_, kRecheckFreezeMs);
       if (!freeze.position() || !host_.await_applied()) return fail(ECANCELED);
-      Panel::Pacing pacing = panel_.set_pacing({});
+      ComparisonGroup::Pacing pacing = group_.set_pacing({});
       const auto last = compare(probes);
-      panel_.set_pacing(std::move(pacing));
+      group_.set_pacing(std::move(pacing));
       if (!last) return fail(last.error());
       if (!freeze.holds() && !last->empty()) continue;
       for (const Mismatch& mismatch : *last) keep(mismatch);
@@ -274,17 +275,17 @@ class TreeVerifier {
   Result<std::vector<Mismatch>> compare(const std::vector<Probe>& probes) {
     std::vector<Mismatch> mismatches;
     if (probes.empty()) return mismatches;
-    auto readings = panel_.read(probes);
+    auto readings = group_.read(probes);
     if (!readings) return fail(readings.error());
     for (size_t i = 0; i < probes.size(); ++i) {
       if (const int error = std::ranges::max((*readings)[i], {}, &Reading::error).error; error != 0) {
         if (!scope_.keys.empty()) return fail(error);
         if (!skipped_) skipped_ = {probes[i].inode, Error(error)};
         matching_.erase(probes[i].inode);
-        if (touched_.contains(probes[i].inode)) unproven_.insert(probes[i].inode);
+        if (out_of_band_.contains(probes[i].inode)) unproven_.insert(probes[i].inode);
         continue;
       }
-      if (scope_.has_all_copies && is_touched_somewhere((*readings)[i])) touched_.insert(probes[i].inode);
+      if (scope_.has_all_copies && is_modified_on_any_replica((*readings)[i])) out_of_band_.insert(probes[i].inode);
       if (!are_all_equal((*readings)[i])) {
         matching_.erase(probes[i].inode);
         mismatches.push_back({probes[i], std::move((*readings)[i])});
@@ -317,26 +318,27 @@ class TreeVerifier {
   }
 
   Tree& tree_;
-  Panel& panel_;
+  ComparisonGroup& group_;
   HealHost& host_;
   VerifyProgress& progress_;
   const VerifyScope& scope_;
   std::vector<Probe> batch_;
   uint64_t batch_bytes_ = 0;
-  std::map<InodeKey, Panel::Digests> matching_;  // the batch's inodes that are read whole, and have matched so far
+  std::map<InodeKey, ComparisonGroup::Digests>
+      matching_;  // the batch's inodes that are read whole, and have matched so far
   std::map<InodeKey, std::vector<Mismatch>> found_;
-  std::set<InodeKey> touched_;   // on any replica
-  std::set<InodeKey> unproven_;  // not all of them was read
+  std::set<InodeKey> out_of_band_;  // on any replica
+  std::set<InodeKey> unproven_;     // not all of them was read
   std::optional<std::pair<InodeKey, Error>> skipped_;
   Pace pace_ = Pace::kGoOn;
 };
 
 }  // namespace
 
-Result<Comparison> verify(Tree& tree, Panel& panel, HealHost& host, VerifyProgress& progress,
+Result<Comparison> verify(Tree& tree, ComparisonGroup& group, HealHost& host, VerifyProgress& progress,
                           const VerifyScope& scope) {
   const LowIoPriority priority;
-  return TreeVerifier(tree, panel, host, progress, scope).run();
+  return TreeVerifier(tree, group, host, progress, scope).run();
 }
 
 }  // namespace voldfs::replica

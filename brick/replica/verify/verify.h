@@ -7,7 +7,7 @@
 
 #include "brick/replica/heal/heal_host.h"
 #include "brick/replica/verify/limits.h"
-#include "brick/replica/verify/panel.h"
+#include "brick/replica/verify/comparison_group.h"
 
 namespace voldfs::replica {
 
@@ -23,7 +23,7 @@ struct VerifyScope {
   uint64_t begin = 0, end = Item::kToEnd;  // of the data; all of it with has_all_copies
   // What changes at the primary between two looks is left to the checks of its updates, and holds up no client.
   bool skips_busy = false;
-  bool weighs = true;  // gathers the evidence for each difference, which may read all of its data
+  bool collects_evidence = true;  // gathers the evidence for each difference, which may read all of its data
   int64_t quiet_seconds = kQuietSeconds;
   // The panel has every data replica of the set. Only then does a match prove enough to be stored. An inode
   // that is touched anywhere is then compared entirely, whatever the depth.
@@ -42,7 +42,7 @@ struct Comparison {
 
 // At the primary: compares the copies of the panel while they change, at low I/O priority. It ends early after about
 // kDifferencesMax differences. Its memory does not depend on the size of the tree.
-Result<Comparison> verify(Tree& tree, Panel& panel, HealHost& host, VerifyProgress& progress,
+Result<Comparison> verify(Tree& tree, ComparisonGroup& group, HealHost& host, VerifyProgress& progress,
                           const VerifyScope& scope = {});
 
 }  // namespace voldfs::replica

@@ -11,7 +11,7 @@ namespace {
 bool has_all_acknowledged(Condition condition) { return condition > Condition::kLostCache; }
 
 // The greater, the better a candidate.
-auto merit(const Contender& contender, const Id& successor) {
+auto score(const Contender& contender, const Id& successor) {
   return std::tuple(has_all_acknowledged(contender.tree.condition), contender.id == successor, contender.tree,
                     -contender.rank, contender.id);
 }
@@ -49,7 +49,7 @@ bool PreVote::should_stand(const Contender& self, const View& view, const Id& su
     }
     const Contender rival{other, {reply->report.condition, reply->position}, reply->report.rank};
     if (has_lost_cache && has_all_acknowledged(rival.tree.condition)) return false;
-    if (reply->report.is_eligible && merit(rival, successor) > merit(self, successor)) return false;
+    if (reply->report.is_eligible && score(rival, successor) > score(self, successor)) return false;
   }
   return !is_one_missing ||
          now_ms - since_ms >= (has_lost_cache ? timing_.lost_cache_wait_ms() : timing_.heartbeat_ms());

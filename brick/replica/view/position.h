@@ -23,7 +23,7 @@ struct TreeState {
   Condition condition = Condition::kUnusable;
   Position position;  // unless kExact: the last one at which it is known to have been
   // It was killed, and another program has changed what that leaves uncertain. As primary it would copy that change.
-  bool is_touched = false;
+  bool is_modified_out_of_band = false;
 
   auto operator<=>(const TreeState&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };

@@ -113,7 +113,8 @@ Explained<void> ViewMachine::force_promote(int64_t now_ms) {
 }
 
 void ViewMachine::advance(const TreeState& tree, int64_t now_ms) {
-  self_.tree = {tree.condition, tree.is_touched ? Position{} : tree.position};  // so that an untouched one wins
+  self_.tree = {tree.condition,
+                tree.is_modified_out_of_band ? Position{} : tree.position};  // so that an untouched one wins
   if (floor_ && !is_behind(*floor_, tree.position)) floor_.reset();
   if (floor_) self_.tree.condition = std::min(tree.condition, Condition::kLostCache);  // so that nobody waits for it
   replies_.drop_asked_before(now_ms - timing_.election_timeout_ms);

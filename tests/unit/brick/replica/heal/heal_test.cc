@@ -87,7 +87,7 @@ TEST_F(Heal, TargetKnowsNoCtimes_GetsNone) {
   const unique_fd file = open_entry(target.root(), "file").value();
   const Timestamp own = read_ctime(file.get()).value();
   EXPECT_EQ(target.tree().ctimes().translate(target.tree().key_of(file.get()).value(), own), own);
-  EXPECT_EQ(touched_paths(target.tree()), "");
+  EXPECT_EQ(out_of_band_paths(target.tree()), "");
 }
 
 TEST_F(Heal, FullHeal_SendsDataOnceAndKeepsHolesPreallocationAndAtime) {
@@ -336,7 +336,7 @@ TEST_F(Heal, FileThatWasPutOnThePrimaryByHand_IsFoundOnceItChanges) {
   EXPECT_LT(heal_and_compare().bytes_read, 100U);
 }
 
-TEST_F(Heal, FullTarget_UsesTheRoomThatLaterRemovalsMake) {
+TEST_F(Heal, FullTarget_UsesTheSpaceThatLaterRemovalsMake) {
   write("grows", 1);
   mkdir("dir");
   write("dir/goes", 8 * kMiB);
@@ -349,7 +349,7 @@ TEST_F(Heal, FullTarget_UsesTheRoomThatLaterRemovalsMake) {
   heal_and_compare({.freeze_ms = 60'000, .batch_steps = 4});
 }
 
-TEST_F(Heal, TargetWithoutRoom_FailsNamingTheFileAndLaterSucceeds) {
+TEST_F(Heal, TargetWithoutSpace_FailsNamingTheFileAndLaterSucceeds) {
   mkdir("dir");
   join_and_leave();
   fill_target();
@@ -435,7 +435,7 @@ TEST_F(Heal, StalledLastRound_ThawsAndIsRepeated) {
 TEST_F(Heal, SilentPeer_EndsItWithoutAChange) {
   const LinkPair links = make_link_pair().value();
   const TreeState before = source.journal().state();
-  EXPECT_EQ(be_healed(source.tree(), source.journal(), source.quarantine(), *links.first, {.silence_ms = 20}),
+  EXPECT_EQ(serve_heal(source.tree(), source.journal(), source.quarantine(), *links.first, {.silence_ms = 20}),
             explain("The other replica does not answer."));
   EXPECT_TRUE(source.journal().state() == before);
   HealProgress progress;

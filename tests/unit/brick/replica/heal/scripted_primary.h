@@ -1,14 +1,13 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <future>
 #include <map>
-#include <mutex>
 #include <random>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/heal_source.h"
 #include "brick/replica/heal/heal_target.h"
@@ -94,7 +93,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     target_ = &target;
     const LinkPair links = make_link_pair({}, {}, link_features).value();
     std::jthread healed([&] {
-      if (!be_healed(target.tree(), target.journal(), target.quarantine(), *links.second, options))
+      if (!serve_heal(target.tree(), target.journal(), target.quarantine(), *links.second, options))
         links.second->shut_down();
     });
     uint64_t requests = 0;
@@ -113,7 +112,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
 
   Result<Ticket> begin(std::span<const Item> items, size_t) override {
     if (!ignores_delay) std::this_thread::sleep_for(std::chrono::microseconds(delay_us_));
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     changed_.wait(lock, [&] { return !is_frozen_; });
     ++under_way_;
     EXPECT_TRUE(self_.journal().is_covered(items) || self_.journal().cover(self_.journal().widen(items)));
@@ -121,7 +120,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   }
   void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
               std::span<const InodeCtime> ctimes) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     ++position_.index;
     self_.journal().append(position_, items, ctimes);
     if (on_change) on_change(self_, items);
@@ -135,7 +134,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     }
   }
   void end(Ticket) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     --under_way_;
     changed_.notify_all();
   }
@@ -149,19 +148,19 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     return position;
   }
   std::optional<Position> freeze() override {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     EXPECT_FALSE(is_frozen_.exchange(true));
     ++freezes;
-    changed_.wait(lock, [&] { return under_way_ == 0; });
+    changed_.wait(lock, [&]() REQUIRES(mutex_) { return under_way_ == 0; });
     return position_;
   }
   void thaw() override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     EXPECT_TRUE(is_frozen_.exchange(false));
     changed_.notify_all();
   }
   void follow(Position position) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     EXPECT_TRUE(is_frozen_ && position == position_);
     EXPECT_TRUE(target_->journal().state() == (TreeState{Condition::kExact, position}));
     followers_.try_emplace(target_, target_->tree());
@@ -174,8 +173,8 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     if (!has_served) deferred.hold(files);
     return !has_served;
   }
-  bool give_way(const Item&) override { return has_successor; }
-  Result<bool> vouch(int, const InodeKey&) override { return !is_alone; }
+  bool hand_over_for_damage(const Item&) override { return has_successor; }
+  Result<bool> verify_before_use(int, const InodeKey&) override { return !is_alone; }
   bool is_alone = false;  // otherwise its touched copies have matched those of a third replica
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
@@ -187,10 +186,11 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
  private:
   JournaledTree& self_;
   JournaledTree* target_ = nullptr;
-  std::mutex mutex_;
-  std::condition_variable changed_;
+  // The locks of the journals and trees are taken under it. It covers `position_` and `followers_` while changes run.
+  Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable changed_;
   Position position_;
-  int under_way_ = 0;
+  int under_way_ GUARDED_BY(mutex_) = 0;
   std::atomic<bool> is_frozen_ = false;
   std::atomic<int64_t> delay_us_ = 0;
   std::map<JournaledTree*, UpdateApplier> followers_;

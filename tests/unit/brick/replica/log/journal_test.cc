@@ -76,33 +76,33 @@ TEST_F(JournalTest, ForeignChange_OutlastsAKill_ButNotARunOfAnOlderRelease) {
   ASSERT_EQ(::fchmod(replica.root(), 0750), 0);
   replica.restart();
   EXPECT_EQ(journal().state(), (TreeState{Condition::kInexact, {1, 3}, true}));
-  EXPECT_NE(touched_paths(replica.tree()), "");
+  EXPECT_NE(out_of_band_paths(replica.tree()), "");
   for (const off_t end : {8192, 2 * 8192})
     replica.overwrite(".voldfs/replica/journal", end - 32, std::string(32, '\0'));
   replica.restart();
-  EXPECT_EQ(touched_paths(replica.tree()), "");
+  EXPECT_EQ(out_of_band_paths(replica.tree()), "");
 }
 
-TEST_F(JournalTest, ForeignRemoval_CountsAsATouchAfterAKill_UntilAHeal) {
+TEST_F(JournalTest, ForeignRemoval_CountsAsOutOfBandAfterAKill_UntilAHeal) {
   replica.overwrite("new", 0, "x");
   ASSERT_TRUE(replica.tree().enroll(open_entry(replica.root(), "new").value().get(), {1, 1}));
   replica.restart();
-  EXPECT_FALSE(journal().state().is_touched);
+  EXPECT_FALSE(journal().state().is_modified_out_of_band);
   ASSERT_EQ(::unlinkat(replica.root(), "new", 0), 0);
   replica.restart();
-  EXPECT_TRUE(journal().state().is_touched);
+  EXPECT_TRUE(journal().state().is_modified_out_of_band);
   ASSERT_TRUE(journal().begin_heal());
   journal().end_heal({2, 9}, false);
-  EXPECT_FALSE(journal().state().is_touched);
+  EXPECT_FALSE(journal().state().is_modified_out_of_band);
 }
 
-TEST_F(JournalTest, KillBetweenAChangeAndItsNote_LeavesNothingTouched) {
+TEST_F(JournalTest, KillBetweenAChangeAndItsNote_LeavesNothingModifiedOutOfBand) {
   await_next_ctime();
   replica.tree().in_flight().add(store::kRootKey);
   ASSERT_EQ(::fchmod(replica.root(), 0750), 0);
   replica.restart();
   EXPECT_EQ(state(), "inexact 1.3");
-  EXPECT_EQ(touched_paths(replica.tree()), "");
+  EXPECT_EQ(out_of_band_paths(replica.tree()), "");
 }
 
 TEST_F(JournalTest, DemandForAFullHeal_ForgetsAllPositions) {

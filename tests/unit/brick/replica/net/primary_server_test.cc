@@ -89,7 +89,7 @@ TEST_F(PrimaryServer, Deposed_WelcomesNobody) {
   EXPECT_EQ(ECONNRESET, error_of(client::Connection::open(address_of(first_), new_client(), Kind::kControl, 0)));
 }
 
-TEST_F(PrimaryServer, DeposedBeforeTheCommit_DoesNotAnswer_AndItsNextLifeReplays) {
+TEST_F(PrimaryServer, DeposedBeforeTheCommit_DoesNotAnswer_AndItsNextIncarnationReplays) {
   RawSession session = connect();
   const wire::Request append = server::write_request(create(session, "file").open, 0, block_, wire::kIoAppend);
   set_.commits = false;
@@ -246,7 +246,7 @@ TEST_F(PrimaryServer, Conversion_KeepsSessionsVerifierAndAnOwedScrub) {
   server_ = server::BrickServer::start(first_.options).value();
   RawSession session = connect();
   const uint64_t verifier = any_header(session).verifier;
-  for (int life = 0; life < 2; ++life) {
+  for (int incarnation = 0; incarnation < 2; ++incarnation) {
     start_server();
     EXPECT_TRUE(session.connect());
     EXPECT_EQ(verifier, any_header(session).verifier);

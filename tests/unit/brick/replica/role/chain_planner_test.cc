@@ -55,7 +55,7 @@ TEST_F(ChainPlannerTest, SmallChangesSlowDisksAndSlowLinks_StayDirect) {
   EXPECT_EQ(run_for(10'000), 0);
 }
 
-TEST_F(ChainPlannerTest, OneSecondary_LateAlone_StaysDirectForItsVerdict) {
+TEST_F(ChainPlannerTest, OneSecondary_LateAlone_StaysDirectToDetectSlowness) {
   secondaries_[0].is_late = true;
   EXPECT_EQ(run_for(10'000), 0);
 }

@@ -14,7 +14,7 @@ namespace {
 using Action = DamageRule::Action;
 using Secondary = DamageFacts::Secondary;
 
-constexpr Patience kPatience;
+constexpr Timeouts kTimeouts;
 constexpr int64_t kLongAgoMs = 1'000'000'000;
 constexpr size_t kNoRule = SIZE_MAX;
 
@@ -33,10 +33,12 @@ class Choices {
   uint64_t rest_;
 };
 
-Judged with_marks(const std::vector<Mark>& marks) { return {{{1, 1}, {}, std::vector<Evidence>(marks.size())}, marks}; }
+RankedDifference with_marks(const std::vector<Mark>& marks) {
+  return {{{1, 1}, {}, std::vector<Evidence>(marks.size())}, marks};
+}
 
 std::optional<DamageRule> decide_without(const DamageFacts& facts, size_t removed) {
-  const std::vector<DamageRule> rules = damage_rules(facts, kPatience);
+  const std::vector<DamageRule> rules = damage_rules(facts, kTimeouts);
   for (size_t i = 0; i < rules.size(); ++i)
     if (rules[i].applies && i != removed) return rules[i];
   return std::nullopt;
@@ -56,12 +58,12 @@ struct Situation {
     if (facts.differences && !facts.differences->empty()) marks = facts.differences->front().marks;
   }
 
-  bool is(auto... occasions) const { return ((facts.occasion == occasions) || ...); }
+  bool is(auto... occasions) const { return ((facts.trigger == occasions) || ...); }
   bool is_marked() const { return !marks.empty() && marks[0] != Mark::kNone; }
   bool has_better_copy() const { return is_marked() && std::ranges::count(marks, Mark::kNone) != 0; }
-  bool is_unusable() const { return facts.is_withheld || is(Occasion::kUnusable, Occasion::kHealUnreadable); }
-  bool is_unchecked_touch() const {
-    return !facts.differences && is(Occasion::kTouched, Occasion::kKeyless, Occasion::kHealTouched);
+  bool is_unusable() const { return facts.is_withheld || is(Trigger::kUnusable, Trigger::kHealUnreadable); }
+  bool is_unchecked_modification() const {
+    return !facts.differences && is(Trigger::kOutOfBand, Trigger::kKeyless, Trigger::kHealOutOfBand);
   }
   // Time alone leads here, or ends the term: the set removes a replica that does not answer, and a primary that does
   // not serve or has lost its own files steps down.
@@ -77,7 +79,7 @@ struct Situation {
 };
 
 const char* broken_promise_of_serving(const Situation& now, Action action) {
-  using enum Occasion;
+  using enum Trigger;
   const DamageFacts& facts = now.facts;
   if (now.is_unusable()) return "A withheld or unreadable copy is neither served nor copied.";
   if (now.has_better_copy()) return "A copy that has lost is neither served nor copied.";
@@ -86,19 +88,19 @@ const char* broken_promise_of_serving(const Situation& now, Action action) {
   if (facts.differences) return action == Action::kServe ? nullptr : "A compared copy counts as compared.";
   if (action == Action::kServe) return "Only a compared copy counts as compared.";
   if (now.current != 0 || now.is(kMove, kCopy)) return "The other copies are asked first.";
-  if (!now.is_unchecked_touch()) return nullptr;
+  if (!now.is_unchecked_modification()) return nullptr;
   if (now.is_one_connecting || facts.is_erased) return "A touched copy waits for a replica that connects.";
   const bool is_one_near = now.is_one_missing || now.is_heal_short || !facts.is_serving;
-  return now.is(kTouched) && is_one_near ? "A request waits for a replica that is about to return." : nullptr;
+  return now.is(kOutOfBand) && is_one_near ? "A request waits for a replica that is about to return." : nullptr;
 }
 
 const char* broken_promise_of_failing(const Situation& now) {
-  using enum Occasion;
+  using enum Trigger;
   const DamageFacts& facts = now.facts;
   if (now.has_better_copy()) return facts.may_hand_over ? "No request fails while a sound copy can serve it." : nullptr;
   if (!facts.differences && now.is(kMove)) return "A move that lacks an answer is tried again later.";
   if (!facts.differences && now.is(kCopy)) return facts.waited_ms == 0 ? "A copy waits for its answer." : nullptr;
-  if (now.is_unchecked_touch() && facts.failures >= kVouchTriesMax)
+  if (now.is_unchecked_modification() && facts.failures >= kVerifyBeforeUseTriesMax)
     return now.current != 0 && facts.may_hand_over ? "A primary that cannot compare hands over." : nullptr;
   if (!facts.differences && now.current != 0) return "The other copies are asked first.";
   if (now.is(kUnusable) && now.is_one_returning && facts.term_ms == 0) return "A new primary waits for the others.";
@@ -107,7 +109,7 @@ const char* broken_promise_of_failing(const Situation& now) {
 
 // Returns null if the decision keeps every promise.
 const char* broken_promise(const DamageFacts& facts, const std::optional<DamageRule>& rule) {
-  using enum Occasion;
+  using enum Trigger;
   const Situation now(facts);
   if (!rule) return "There is a decision.";
   if (facts.is_term_over) return rule->action == Action::kFail ? nullptr : "A former primary does nothing.";
@@ -117,17 +119,20 @@ const char* broken_promise(const DamageFacts& facts, const std::optional<DamageR
     case Action::kFail: return broken_promise_of_failing(now);
     case Action::kWait:
       if (now.is_late()) return "Every wait ends.";
-      if (now.is(kHealTouched, kHealUnreadable) && !now.is_one_connecting && !facts.is_erased && !now.has_better_copy())
+      if (now.is(kHealOutOfBand, kHealUnreadable) && !now.is_one_connecting && !facts.is_erased &&
+          !now.has_better_copy())
         return "A heal never waits for a heal.";
       return nullptr;
     case Action::kExamine:
       if (facts.differences) return "The copies are examined once.";
       if (now.is(kMove, kCopy) && now.is_one_missing) return "A move or a copy needs every replica that is in sync.";
       if (now.is(kUnusable, kLost, kHealUnreadable)) return nullptr;  // That examination always has a result.
-      return now.is_late() && facts.failures >= kVouchTriesMax ? "Examinations are not repeated forever." : nullptr;
+      return now.is_late() && facts.failures >= kVerifyBeforeUseTriesMax ? "Examinations are not repeated forever."
+                                                                         : nullptr;
     case Action::kHandOver:
       if (!facts.may_hand_over || rule->replica == 0 || rule->replica > now.current) return "The successor is current.";
-      if (!facts.differences) return facts.failures >= kVouchTriesMax ? nullptr : "The role moves for a reason.";
+      if (!facts.differences)
+        return facts.failures >= kVerifyBeforeUseTriesMax ? nullptr : "The role moves for a reason.";
       if (!now.has_better_copy() || now.marks[rule->replica] != Mark::kNone) return "The successor has a sound copy.";
       return facts.term_ms == 0 ? "Two requests do not pass the role back and forth." : nullptr;
     case Action::kRetryLater: return now.is(kMove) && !facts.differences ? nullptr : "Only a move can be put off.";
@@ -138,11 +143,12 @@ const char* broken_promise(const DamageFacts& facts, const std::optional<DamageR
 
 // Calls `visit` with the facts of every request and every heal.
 void each_request(const auto& visit) {
-  using enum Occasion;
+  using enum Trigger;
   using enum Health;
   for (uint64_t number = 0;; ++number) {
     Choices draw(number);
-    DamageFacts facts{draw.among({kUnusable, kLost, kTouched, kKeyless, kHealTouched, kHealUnreadable, kMove, kCopy})};
+    DamageFacts facts{
+        draw.among({kUnusable, kLost, kOutOfBand, kKeyless, kHealOutOfBand, kHealUnreadable, kMove, kCopy})};
     for (int each = 0; each < 2; ++each) {
       facts.secondaries.push_back(draw.among<Secondary>({{true, kCurrent},
                                                          {true, kPending},
@@ -155,9 +161,9 @@ void each_request(const auto& visit) {
     for (bool* flag :
          {&facts.is_term_over, &facts.is_serving, &facts.is_withheld, &facts.is_erased, &facts.may_hand_over})
       *flag = draw.flag();
-    facts.term_ms = draw.among<int64_t>({0, kPatience.recovery_ms(), kLongAgoMs});
+    facts.term_ms = draw.among<int64_t>({0, kTimeouts.recovery_ms(), kLongAgoMs});
     facts.waited_ms = draw.among<int64_t>({0, kLongAgoMs});
-    facts.failures = draw.among<int>({0, 1, kVouchTriesMax});
+    facts.failures = draw.among<int>({0, 1, kVerifyBeforeUseTriesMax});
     if (draw.is_past_last()) return;
 
     visit(facts);
@@ -176,7 +182,7 @@ void each_request(const auto& visit) {
 }
 
 // Carries out the decisions for some inodes until there is nothing to do. Returns null if every promise was kept.
-const char* broken_promise_of_repair(DamageFacts facts, std::vector<Judged> all, size_t removed) {
+const char* broken_promise_of_repair(DamageFacts facts, std::vector<RankedDifference> all, size_t removed) {
   const size_t copies = all.front().marks.size();
   const bool can_spare_one = copies == 3 || facts.secondaries.back().health == Health::kFailed;
   for (int step = 0; step < 8; ++step) {
@@ -185,19 +191,19 @@ const char* broken_promise_of_repair(DamageFacts facts, std::vector<Judged> all,
     if (!rule || (rule->action != Action::kServe && rule->replica == 0)) return "A repair only heals and hands over.";
     if (rule->action == Action::kServe) {
       for (size_t other = 1; other < copies; ++other) {
-        const auto gains = [&](const Judged& each) { return each.repairs(other, 0); };
-        const auto loses = [&](const Judged& each) {
+        const auto gains = [&](const RankedDifference& each) { return each.repairs(other, 0); };
+        const auto loses = [&](const RankedDifference& each) {
           return each.marks[0] == Mark::kNone && each.marks[other] != Mark::kNone;
         };
         if (std::ranges::any_of(all, gains) && std::ranges::none_of(all, loses)) return "The best replica leads.";
       }
-      for (const Judged& each : all)
+      for (const RankedDifference& each : all)
         for (size_t pair = 0; pair < copies * copies; ++pair)
           if (can_spare_one && each.repairs(pair / copies, pair % copies)) return "All that can be repaired is.";
       return nullptr;
     }
     if (rule->action == Action::kHeal && !can_spare_one) return "A repair does not stop the set.";
-    for (Judged& each : all) {
+    for (RankedDifference& each : all) {
       if (rule->action == Action::kHeal && each.repairs(0, rule->replica)) each.marks[rule->replica] = Mark::kNone;
       if (rule->action != Action::kHandOver) continue;
       std::swap(each.marks[0], each.marks[rule->replica]);
@@ -214,7 +220,7 @@ void each_repair(const auto& visit) {
     std::vector all(2, with_marks(std::vector<Mark>(third.is_in_sync ? 3 : 2)));
     for (uint64_t number = 0;; ++number) {
       Choices draw(number);
-      for (Judged& each : all) {
+      for (RankedDifference& each : all) {
         for (Mark& mark : each.marks) mark = draw.among({Mark::kNone, Mark::kTied, Mark::kWithheld});
         for (Evidence& evidence : each.difference.evidence) evidence.needs_fsck = draw.flag();
       }
@@ -226,17 +232,17 @@ void each_repair(const auto& visit) {
 
 TEST(DamagePolicy, EveryStateOfThreeReplicas_KeepsThePromises_AndNeedsEveryRule) {
   std::set<size_t> needless;
-  for (size_t i = 0; i < damage_rules({}, kPatience).size(); ++i) needless.insert(i);
+  for (size_t i = 0; i < damage_rules({}, kTimeouts).size(); ++i) needless.insert(i);
   std::set<std::string> broken;
   each_request([&](const DamageFacts& facts) {
-    const std::vector<DamageRule> rules = damage_rules(facts, kPatience);
+    const std::vector<DamageRule> rules = damage_rules(facts, kTimeouts);
     const auto first = std::ranges::find(rules, true, &DamageRule::applies);
     const auto index = static_cast<size_t>(first - rules.begin());
     if (const char* promise = broken_promise(facts, *first))
-      broken.insert(fmt::format("Rule {} on occasion {}: {}", index, static_cast<int>(facts.occasion), promise));
+      broken.insert(fmt::format("Rule {} on occasion {}: {}", index, static_cast<int>(facts.trigger), promise));
     if (needless.contains(index) && broken_promise(facts, decide_without(facts, index))) needless.erase(index);
   });
-  each_repair([&](const DamageFacts& facts, const std::vector<Judged>& all) {
+  each_repair([&](const DamageFacts& facts, const std::vector<RankedDifference>& all) {
     if (const char* promise = broken_promise_of_repair(facts, all, kNoRule)) broken.insert(promise);
     std::erase_if(needless, [&](size_t removed) { return broken_promise_of_repair(facts, all, removed) != nullptr; });
   });
@@ -248,8 +254,8 @@ TEST(DamagePolicy, Decision_IsTheFirstRuleThatApplies) {
   const std::vector all{with_marks({Mark::kWithheld, Mark::kDamaged, Mark::kNone})};
   const Secondary current{true, Health::kCurrent};
   const DamageRule rule = decide(
-      {.occasion = Occasion::kTouched, .secondaries = {current, current}, .term_ms = kLongAgoMs, .differences = all},
-      kPatience);
+      {.trigger = Trigger::kOutOfBand, .secondaries = {current, current}, .term_ms = kLongAgoMs, .differences = all},
+      kTimeouts);
   EXPECT_EQ(rule.action, Action::kHandOver);
   EXPECT_EQ(rule.replica, 2);
 }

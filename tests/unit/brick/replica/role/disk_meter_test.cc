@@ -36,7 +36,7 @@ class DiskMeterTest : public testing::Test {
   uint64_t reads_ = 0, read_ms_ = 0, writes_ = 0, sectors_ = 0, busy_ms_ = 0, read_sectors_ = 0, write_ms_ = 0;
 };
 
-TEST_F(DiskMeterTest, SoundDisk_WorksBySeeksOrByBytes_AndAHungOrDyingOneDoesNot) {
+TEST_F(DiskMeterTest, HealthyDisk_WorksBySeeksOrByBytes_AndAHungOrDyingOneDoesNot) {
   EXPECT_EQ(run(2, {.writes = 150, .busy_percent = 100}), (DiskLoad{.works = true, .is_saturated = true}));
   EXPECT_EQ(run(2, {.busy_percent = 100}), DiskLoad{.is_saturated = true});
   EXPECT_TRUE(run(2, {.writes = 10, .kib_per_write = 1024}).works);
@@ -48,9 +48,9 @@ TEST_F(DiskMeterTest, FrozenFileSystem_DoesNotWorkByItsReads) {
 }
 
 TEST_F(DiskMeterTest, SlowRead_IsRememberedForAMinute) {
-  EXPECT_TRUE(run(1, {.reads = 2, .ms_per_read = 7}).has_sought);
-  EXPECT_TRUE(run(50, {}).has_sought);
-  EXPECT_FALSE(run(11, {.reads = 100}).has_sought);
+  EXPECT_TRUE(run(1, {.reads = 2, .ms_per_read = 7}).has_seek_latency);
+  EXPECT_TRUE(run(50, {}).has_seek_latency);
+  EXPECT_FALSE(run(11, {.reads = 100}).has_seek_latency);
 }
 
 TEST_F(DiskMeterTest, ReadsThatStaySlow_CountForAMinute_AndOneMoreRenewsThat) {
@@ -67,7 +67,7 @@ TEST_F(DiskMeterTest, ReadsThatStaySlow_CountForAMinute_AndOneMoreRenewsThat) {
   EXPECT_TRUE(run(6, {.reads = 80, .ms_per_read = 400}).reads_slowly) << "32 reads at a time";
 }
 
-TEST_F(DiskMeterTest, SoundDisk_UnderAnyLoad_DoesNotReadSlowly) {
+TEST_F(DiskMeterTest, HealthyDisk_UnderAnyLoad_DoesNotReadSlowly) {
   EXPECT_FALSE(run(30, {.reads = 2, .ms_per_read = 15}).reads_slowly);
   EXPECT_FALSE(run(30, {.reads = 150, .ms_per_read = 400}).reads_slowly);
   EXPECT_FALSE(run(30, {.reads = 20, .ms_per_read = 100, .kib_per_read = 1024}).reads_slowly);

@@ -13,7 +13,7 @@ class MountReachTest : public testing::Test {
   struct Part {
     Id voter = Id::random();
     PrimarySearches searches;
-    MountReach reach{searches, Patience()};
+    MountReach reach{searches, Timeouts()};
     std::list<PrimarySearches::Entry> asked;
 
     void ask(const Id& client, const std::string& address, bool may_mount = true) {
@@ -22,7 +22,7 @@ class MountReachTest : public testing::Test {
   };
 
   // Where the role goes from `primary`, which serves the mounts in heard_. None: it stays.
-  Id yield(Part& primary) {
+  Id step_down(Part& primary) {
     std::vector<Id> candidates;
     for (Part& other : parts_) {
       if (&other == &primary) continue;
@@ -32,7 +32,7 @@ class MountReachTest : public testing::Test {
     const std::vector<AddressList> servers{AddressList::parse("10.0.0.1").value()};
     const auto successor = primary.reach.better_reached(candidates, heard_, servers);
     if (!successor) return {};
-    primary.reach.yield_to(*successor);
+    primary.reach.step_down_for(*successor);
     return successor->voter;
   }
 
@@ -50,36 +50,36 @@ class MountReachTest : public testing::Test {
   const Id mount_ = Id::random();
 };
 
-TEST_F(MountReachTest, OnlyTheServersReachThePrimary_ItYields_AndMissesTheMountUntilItAsks) {
+TEST_F(MountReachTest, OnlyTheServersReachThePrimary_ItStepsDown_AndMissesTheMountUntilItAsks) {
   heard_ = {{Id::random(), ""}, {Id::random(), "10.0.0.1"}};
   parts_[2].ask(mount_, "10.1.0.1");
-  EXPECT_EQ(yield(parts_[0]), parts_[2].voter);
+  EXPECT_EQ(step_down(parts_[0]), parts_[2].voter);
   EXPECT_TRUE(parts_[0].reach.is_searching(mount_));
   parts_[0].ask(Id::random(), "10.1.0.2");
   EXPECT_TRUE(parts_[0].searches.misses_mounts());
   parts_[0].ask(Id::random(), "10.1.0.1");
   EXPECT_FALSE(parts_[0].searches.misses_mounts());
-  EXPECT_EQ(yield(parts_[2]), parts_[0].voter);  // for two hosts
-  EXPECT_TRUE(parts_[2].reach.has_yielded(parts_[0].voter));
+  EXPECT_EQ(step_down(parts_[2]), parts_[0].voter);  // for two hosts
+  EXPECT_TRUE(parts_[2].reach.has_stepped_down(parts_[0].voter));
 }
 
 TEST_F(MountReachTest, ManyMountsOfOneHost_DoNotOutweighAnotherHost) {
   heard_ = {{Id::random(), "10.1.0.9"}};
   for (int i = 0; i < 5; ++i) parts_[1].ask(Id::random(), "10.1.0.1");
-  EXPECT_EQ(yield(parts_[0]), Id{});
+  EXPECT_EQ(step_down(parts_[0]), Id{});
   parts_[1].ask(Id::random(), "10.1.0.2");
-  EXPECT_EQ(yield(parts_[0]), parts_[1].voter);
+  EXPECT_EQ(step_down(parts_[0]), parts_[1].voter);
 }
 
 TEST_F(MountReachTest, MountsThatReachThePrimaryOrAreRefused_DoNotCount) {
   for (Part& part : parts_) part.ask(mount_, "10.1.0.1");
   parts_[1].ask(Id::random(), "10.1.0.2", false);
-  EXPECT_EQ(yield(parts_[0]), Id{});
+  EXPECT_EQ(step_down(parts_[0]), Id{});
 }
 
 TEST_F(MountReachTest, HostsThatMissEveryPrimary_MoveTheRoleOnlySoOften) {
   std::map<Id, std::string> mounts{{mount_, "10.1.0.1"}};
-  const auto follow = [&](size_t primary) { return cut_off(parts_[primary], mounts), yield(parts_[primary]); };
+  const auto follow = [&](size_t primary) { return cut_off(parts_[primary], mounts), step_down(parts_[primary]); };
   EXPECT_EQ(follow(0), parts_[1].voter);
   EXPECT_EQ(follow(1), parts_[2].voter);
   EXPECT_EQ(follow(2), Id{});
@@ -88,10 +88,10 @@ TEST_F(MountReachTest, HostsThatMissEveryPrimary_MoveTheRoleOnlySoOften) {
   EXPECT_EQ(follow(0), Id{});
 }
 
-TEST_F(MountReachTest, PrimaryThatGetsTheRoleBackForAnotherReason_YieldsOnlyThreeTimes) {
+TEST_F(MountReachTest, PrimaryThatGetsTheRoleBackForAnotherReason_StepsDownOnlyThreeTimes) {
   for (const Id& expected : {parts_[1].voter, parts_[1].voter, parts_[1].voter, Id{}}) {
     cut_off(parts_[0], {{mount_, "10.1.0.1"}});
-    EXPECT_EQ(yield(parts_[0]), expected);
+    EXPECT_EQ(step_down(parts_[0]), expected);
   }
 }
 

@@ -25,7 +25,7 @@ class StoreUnreadableFiles : public testing::Test {
   const unique_fd dot_{::open(directory_.path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
 };
 
-TEST_F(StoreUnreadableFiles, DescriptionOfADispute_IsNotTakenForSettled) {
+TEST_F(StoreUnreadableFiles, DescriptionOfDamage_IsNotTakenForSettled) {
   QuarantineEntry disputed{.is_disputed = true}, unexplained;
   for (QuarantineEntry* entry : {&disputed, &unexplained})
     ASSERT_TRUE(Quarantine::open(dot_.get()).value()->save(*entry));

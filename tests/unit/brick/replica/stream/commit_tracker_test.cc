@@ -163,7 +163,7 @@ TEST_F(CommitTrackerTest, Sync_WaitsForItself_AndNotForAnEarlierOne) {
 
 TEST_F(CommitTrackerTest, Writer_WaitsWhileASecondaryHasTooMuchUnwritten) {
   report(first_, 4, {}, kUnwrittenBytesMax + 1);
-  auto room = std::async(std::launch::async, [this] { commits_.reserve_room(1); });
+  auto room = std::async(std::launch::async, [this] { commits_.reserve_backlog(1); });
   EXPECT_TRUE(still_waits(room));
   report(first_, 4);
   room.get();

@@ -81,7 +81,7 @@ TEST_F(StreamGateTest, Window_GrowsOnALongPath_AndShrinksWithAQueue) {
 TEST_F(StreamGateTest, Stream_ThatStandsStill_GetsItsBacklogUntilItIsFastAgain) {
   meet_backlog();
   auto write = waiting_write(kLarge);
-  now_us_ += kGatePatienceUs + 1;
+  now_us_ += kGateSlowAfterUs + 1;
   EXPECT_EQ(write.get(), kLarge);
   meet_backlog();
   EXPECT_EQ(pass(kLarge), kLarge);
@@ -91,7 +91,7 @@ TEST_F(StreamGateTest, Stream_ThatStandsStill_GetsItsBacklogUntilItIsFastAgain) 
 }
 
 TEST_F(StreamGateTest, Stream_ThatTricklesForOneWriter_GetsItsBacklog) {
-  constexpr int64_t kPieceUs = kGatePatienceUs / 2 - 1;
+  constexpr int64_t kPieceUs = kGateSlowAfterUs / 2 - 1;
   for (int i = 0; i < 2; ++i) {
     meet_backlog();
     auto write = waiting_write(kLarge);
@@ -103,14 +103,14 @@ TEST_F(StreamGateTest, Stream_ThatTricklesForOneWriter_GetsItsBacklog) {
   auto write = waiting_write(kLarge);
   now_us_ += kPieceUs;
   EXPECT_TRUE(test::eventually([&] { return gate_.waiting() == 0; }));
-  gate_.open_for_good();
+  gate_.open_permanently();
   EXPECT_EQ(write.get(), kLarge);
 }
 
 TEST_F(StreamGateTest, EndOfTheTerm_EndsAllWaits) {
   meet_backlog();
   auto first = waiting_write(kLarge), second = waiting_write(kLarge);
-  gate_.open_for_good();
+  gate_.open_permanently();
   EXPECT_EQ(first.get() + second.get(), 2 * kLarge);
 }
 

@@ -70,7 +70,7 @@ struct RecordedPair {
       running.clear();
       expect_equal();
       EXPECT_EQ(describe_ctimes(primary.tree()), describe_ctimes(secondary.tree()));
-      EXPECT_EQ(touched_paths(primary.tree()) + touched_paths(secondary.tree()), "");
+      EXPECT_EQ(out_of_band_paths(primary.tree()) + out_of_band_paths(secondary.tree()), "");
     }
     applied_ops.erase(static_cast<int>(TreeUpdate::Op::kCopy));  // few copies are large enough
     EXPECT_EQ(applied_ops.size(), 14U) << "every other operation but kStore";
@@ -97,7 +97,7 @@ TEST_F(RecordingDiskTest, Copy_NamesItsSource_OnlyIfAllHaveThat) {
     ASSERT_EQ(copy_range(source, 3, *to, 2 * kSize, kSize), kSize);
     EXPECT_TRUE(has_sent_copy());
   }
-  sink.source_state = SourceState::kOtherInDoubt;
+  sink.source_state = SourceState::kOtherSuspect;
   ASSERT_EQ(copy_range(source, 0, target, 0, kSize), kSize);
   EXPECT_FALSE(has_sent_copy());
   sink.source_state = SourceState::kShared;
@@ -175,7 +175,7 @@ TEST_F(RecordingDiskTest, SinkRefuses_NothingChanges) {
   expect_equal();
 }
 
-TEST_F(RecordingDiskTest, NoRoomForTheKey_CreationIsUndone) {
+TEST_F(RecordingDiskTest, NoSpaceForTheKey_CreationIsUndone) {
   for (const uint32_t call : {SYS_fsetxattr, SYS_pwritev2}) {
     test::with_failing_call({call, ENOSPC}, [&] {
       EXPECT_FALSE(create("file"));
@@ -318,8 +318,8 @@ TEST_F(RecordingDiskTest, OwnerOrModeThatNoCallHasSet_IsRefused) {
       const unique_fd file = pair.create("file");
       pair.expect_equal();
       const std::string before = describe_tree(pair.secondary.tree());
-      const int touched = &call == &of_clients.back() ? pair.primary.root() : file.get();
-      ASSERT_EQ(is_of_owner ? ::fchown(touched, 33, -1) : ::fchmod(touched, 0777), 0);
+      const int out_of_band = &call == &of_clients.back() ? pair.primary.root() : file.get();
+      ASSERT_EQ(is_of_owner ? ::fchown(out_of_band, 33, -1) : ::fchmod(out_of_band, 0777), 0);
       ASSERT_EQ(call(pair, file.get()), 0);
       EXPECT_TRUE(pair.applier.apply(pair.sink.updates.at(0).bytes).value().has_value()) << &call - of_clients.data();
       EXPECT_EQ(describe_tree(pair.secondary.tree()), before);

@@ -4,13 +4,13 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
-#include <mutex>
 #include <optional>
 #include <sstream>
 #include <string>
 #include <vector>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/tree/applier.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/inode_state.h"
@@ -115,10 +115,11 @@ inline void await_next_ctime() {
 }
 
 // Those outside of `.voldfs` that the replica does not vouch for, a line each.
-inline std::string touched_paths(const Tree& tree) {
+inline std::string out_of_band_paths(const Tree& tree) {
   std::string out;
   walk_test_tree(tree.root(), "", ".", [&](int fd, const InodeStat&, const std::string& path) {
-    if (const auto key = tree.key_of(fd); key && tree.ctimes().doubt_of(fd, *key) != Doubt::kNone) out += path + '\n';
+    if (const auto key = tree.key_of(fd); key && tree.ctimes().unverified_level(fd, *key) != UnverifiedLevel::kNone)
+      out += path + '\n';
   });
   return out;
 }
@@ -145,7 +146,7 @@ class CollectingSink : public UpdateSink {
     update.bytes.insert(update.bytes.end(), data.begin(), data.end());
     EXPECT_TRUE(under_way() == update.items);
     EXPECT_LE(update.bytes.size(), kUpdateMax);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     updates.push_back(std::move(update));
   }
   void end(Ticket) override { EXPECT_TRUE(std::exchange(under_way(), std::nullopt)); }
@@ -156,12 +157,12 @@ class CollectingSink : public UpdateSink {
   }
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override {
     EXPECT_FALSE(under_way());
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     syncs.emplace_back(inode, scope);
     return local();
   }
   void disk_failed(Error, std::span<const Item> items) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     failures.emplace_back(items.begin(), items.end());
   }
 
@@ -178,7 +179,8 @@ class CollectingSink : public UpdateSink {
     return items;
   }
 
-  std::mutex mutex_;
+  // Serializes the writes to the public lists. sync() runs its callback under this lock.
+  Mutex<LockLevel::kUnordered> mutex_;
 };
 
 }  // namespace voldfs::replica

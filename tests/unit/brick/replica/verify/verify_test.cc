@@ -24,21 +24,21 @@ class Verification : public HealFixture {
   }
   ~Verification() override { primary.reset(); }
 
-  void with_panel(const std::function<void(Panel&)>& use) {
+  void with_group(const std::function<void(ComparisonGroup&)>& use) {
     LinkPair one = make_link_pair().value(), other = make_link_pair().value();
-    const std::jthread first([&] { EXPECT_TRUE(be_verified(examined(target), *one.second, pacer)); });
-    const std::jthread second([&] { EXPECT_TRUE(be_verified(examined(third), *other.second, pacer)); });
-    Panel panel(examined(source), {}, {std::move(one.first), std::move(other.first)});
-    use(panel);
+    const std::jthread first([&] { EXPECT_TRUE(serve_comparison(as_compared_copy(target), *one.second, pacer)); });
+    const std::jthread second([&] { EXPECT_TRUE(serve_comparison(as_compared_copy(third), *other.second, pacer)); });
+    ComparisonGroup group(as_compared_copy(source), {}, {std::move(one.first), std::move(other.first)});
+    use(group);
   }
 
   // A line for each difference.
   std::string run(const VerifyScope& scope = {}) {
     Result<Comparison> found;
     std::string failure;
-    with_panel([&](Panel& panel) {
-      found = panel.survey().and_then([&](auto) { return verify(source.tree(), panel, *primary, progress, scope); });
-      if (!found) failure = panel.explain_failure(found.error());
+    with_group([&](ComparisonGroup& group) {
+      found = group.survey().and_then([&](auto) { return verify(source.tree(), group, *primary, progress, scope); });
+      if (!found) failure = group.explain_failure(found.error());
     });
     if (!found) return failure;
     std::string lines;
@@ -54,11 +54,12 @@ class Verification : public HealFixture {
     }
     return lines;
   }
-  ExaminedCopy examined(const JournaledTree& replica) {
+  ComparedCopy as_compared_copy(const JournaledTree& replica) {
     return {replica.tree(), replica.quarantine(), sweeps, replica.journal().changes()};
   }
-  Standing standing(const JournaledTree& replica, const char* path = "dir/file") {
-    return standing_of(examined(replica), replica.tree().key_at(replica.root(), path).value(), true).value();
+  DigestCheck digest_check(const JournaledTree& replica, const char* path = "dir/file") {
+    return check_stored_digests(as_compared_copy(replica), replica.tree().key_at(replica.root(), path).value(), true)
+        .value();
   }
 
   void repair_target() {
@@ -122,24 +123,24 @@ TEST_F(Verification, Sweep_ReadsNoData_AndFindsALostFileOfThePrimary) {
 TEST_F(Verification, DailySweep_DigestsQuietFilesOnce_IfAllCopiesTakePart) {
   EXPECT_EQ(run({.depth = Depth::kUndigested, .has_all_copies = true}), "");
   EXPECT_EQ(run({.depth = Depth::kUndigested, .quiet_seconds = -1}), "");
-  EXPECT_EQ(standing(target), Standing::kUnknown);
+  EXPECT_EQ(digest_check(target), DigestCheck::kUnknown);
   for (int day = 0; day < 2; ++day)
     EXPECT_EQ(run({.depth = Depth::kUndigested, .quiet_seconds = -1, .has_all_copies = true}), "");
   EXPECT_EQ(progress.bytes / kMiB, 5U);
-  EXPECT_EQ(standing(source), Standing::kConfirmed);
-  EXPECT_EQ(standing(target), Standing::kConfirmed);
-  EXPECT_EQ(standing(target, "dir"), Standing::kConfirmed);
+  EXPECT_EQ(digest_check(source), DigestCheck::kMatch);
+  EXPECT_EQ(digest_check(target), DigestCheck::kMatch);
+  EXPECT_EQ(digest_check(target, "dir"), DigestCheck::kMatch);
   write("dir/file", 1);
-  EXPECT_EQ(standing(target), Standing::kUnknown);
+  EXPECT_EQ(digest_check(target), DigestCheck::kUnknown);
 }
 
 TEST_F(Verification, UncleanStart_DropsTheDigestsOfDirtyInodes) {
   write("new", 100);
   EXPECT_EQ(run({.has_all_copies = true}), "");
-  EXPECT_EQ(standing(target, "new"), Standing::kConfirmed);
+  EXPECT_EQ(digest_check(target, "new"), DigestCheck::kMatch);
   primary->drop(target);
   target.restart();
-  EXPECT_EQ(standing(target, "new"), Standing::kUnknown);
+  EXPECT_EQ(digest_check(target, "new"), DigestCheck::kUnknown);
 }
 
 TEST_F(Verification, WrongEntryInABusyDirectory_IsFoundWithoutAFreeze) {
@@ -151,8 +152,8 @@ TEST_F(Verification, WrongEntryInABusyDirectory_IsFoundWithoutAFreeze) {
   });
   const auto differ = [&] {
     bool result = false;
-    with_panel([&](Panel& panel) {
-      const auto readings = read_quiet_names(panel, *primary, {Item::Kind::kEntry, dir, 0, 1}).value();
+    with_group([&](ComparisonGroup& group) {
+      const auto readings = read_quiet_names(group, *primary, {Item::Kind::kEntry, dir, 0, 1}).value();
       EXPECT_EQ(readings[0].digest, readings[2].digest);
       result = readings[0].digest != readings[1].digest;
     });
@@ -178,7 +179,7 @@ TEST_F(Verification, InterruptedInsideAFile_GoesOnThere_AndStoresNoDigestOfAPart
   progress.bytes = 0;
   EXPECT_EQ(run(rest), "");
   EXPECT_EQ(progress.bytes, 64 * kMiB - cursor.offset);
-  EXPECT_EQ(standing(target, "large"), Standing::kUnknown);
+  EXPECT_EQ(digest_check(target, "large"), DigestCheck::kUnknown);
   third.overwrite("large", static_cast<off_t>(cursor.offset), "?");
   EXPECT_EQ(run(rest), "/large data { 0, 0, 2 }\n");
 }

@@ -52,7 +52,7 @@ TEST(ViewMachine, AllStartTogether_TheFirstOfTheMapLeadsAtOnce) {
   EXPECT_TRUE(set.leads_within(0, kAtOnceMs));
 }
 
-TEST(ViewMachine, AllWereKilled_ATouchedReplicaLoses_AtAnyPosition) {
+TEST(ViewMachine, AllWereKilled_AReplicaModifiedOutOfBandLoses_AtAnyPosition) {
   for (const uint64_t index : {7, 8}) {
     SimulatedSet set(3, {0, 1, 2}, {0, 1, 2});
     set[0].tree = {Condition::kInexact, {1, index}, true};

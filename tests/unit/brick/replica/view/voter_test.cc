@@ -6,12 +6,11 @@
 
 #include <array>
 #include <chrono>
-#include <condition_variable>
 #include <csignal>
-#include <mutex>
 #include <thread>
 
 #include "brick/base/config/replica_entry.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/view/view_codec.h"
 #include "tests/lib/private_directory.h"
 #include "tests/unit/brick/replica/net/link_pair.h"
@@ -33,7 +32,7 @@ class VoterTest : public testing::Test {
     for (size_t i = 0; i < 3; ++i) ASSERT_TRUE(Voter::create(members_[i].folder.fd(), members_[i].id, i == 0));
   }
   void TearDown() override {
-    announce([&] { does_dial_hang_ = false; });
+    announce([&]() REQUIRES(mutex_) { does_dial_hang_ = false; });
     for (size_t i = 0; i < 3; ++i) stop(i);
     servers_.clear();
   }
@@ -63,9 +62,9 @@ class VoterTest : public testing::Test {
   Voter& voter(size_t i) { return *members_[i].voter; }
 
   Result<std::unique_ptr<Link>> dial(size_t from, const Id& to) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     const Member& target = *std::ranges::find(members_, to, &Member::in_map);
-    changed_.wait(lock, [&] { return target.voter || !does_dial_hang_; });
+    changed_.wait(lock, [&]() REQUIRES(mutex_) { return target.voter || !does_dial_hang_; });
     if (!target.voter) return fail(ECONNREFUSED);
     LinkPair pair = make_link_pair(members_[from].id, target.id).value();
     servers_.emplace_back([voter = target.voter, link = std::move(pair.second)] { voter->serve(*link); });
@@ -73,12 +72,12 @@ class VoterTest : public testing::Test {
   }
 
   void announce(const std::function<void()>& change) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     change();
     changed_.notify_all();
   }
   bool await(const std::function<bool()>& is_done) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
     while (!is_done()) {
       if (changed_.wait_until(lock, deadline) == std::cv_status::timeout) return false;
@@ -105,9 +104,9 @@ class VoterTest : public testing::Test {
 
   // So long that a test fails if anything waits for a timeout, or for a periodic heartbeat.
   uint32_t timeout_ms_ = 1'000'000;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  bool does_dial_hang_ = false;  // to a member that is down
+  Mutex<LockLevel::kUnordered> mutex_;  // await() takes the locks of the voters under it.
+  ConditionVariable changed_;
+  bool does_dial_hang_ GUARDED_BY(mutex_) = false;  // to a member that is down
   std::array<Member, 3> members_;
   std::vector<std::jthread> servers_;
 };
@@ -132,12 +131,12 @@ TEST_F(VoterTest, PrimaryFallsSilent_TheOthersElectWhileTheirDialsHang) {
   ASSERT_NO_FATAL_FAILURE(form_set());
   for (size_t i = 0; i < 3; ++i) stop(2 - i);
   timeout_ms_ = 500;
-  announce([&] { does_dial_hang_ = true; });
+  announce([&]() REQUIRES(mutex_) { does_dial_hang_ = true; });
   start(1);
   start(2);
   ASSERT_TRUE(await_lead(1));
 
-  announce([&] { does_dial_hang_ = false; });
+  announce([&]() REQUIRES(mutex_) { does_dial_hang_ = false; });
   stop(2);
   EXPECT_TRUE(await([&] { return !voter(1).has_lease(voter(1).promised()) && voter(1).state().reachable.empty(); }));
   start(2);

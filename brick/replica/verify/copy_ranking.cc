@@ -1,4 +1,4 @@
-#include "brick/replica/verify/judgement.h"
+#include "brick/replica/verify/copy_ranking.h"
 
 #include <algorithm>
 #include <array>
@@ -10,10 +10,10 @@
 namespace voldfs::replica {
 namespace {
 
-using Merit = std::array<int64_t, static_cast<size_t>(Criterion::kCount) + 1>;  // by Criterion
+using Rank = std::array<int64_t, static_cast<size_t>(Criterion::kCount) + 1>;  // by Criterion
 
-Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
-               const Id& source) {
+Rank rank_of(uint64_t digest, const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
+             const Id& source) {
   // A copy repeats the damage of its origin. It is a vote of its own only against that origin.
   const auto is_own_vote = [&](const Evidence& evidence) {
     for (size_t i = 0; i < voters.size(); ++i)
@@ -21,7 +21,7 @@ Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& diff
     return evidence.origin == 0;
   };
   bool is_unmarked = false, is_refuted = false, is_confirmed = false, is_chosen = false;
-  int64_t copies = 0, untouched = 0, votes = 0, entries = 0;
+  int64_t copies = 0, unmodified = 0, votes = 0, entries = 0;
   for (size_t i = 0; i < voters.size(); ++i) {
     const Reading& reading = mismatch.readings[i];
     if (reading.digest != digest) continue;
@@ -29,19 +29,19 @@ Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& diff
     const bool has_keyless_entry =
         mismatch.probe.kind == Item::Kind::kEntry && reading.core != 0 && reading.core != digest;
     ++copies;
-    untouched += reading.doubt == Doubt::kNone && !has_keyless_entry ? 1 : 0;
+    unmodified += reading.unverified == UnverifiedLevel::kNone && !has_keyless_entry ? 1 : 0;
     votes += is_own_vote(evidence) ? 1 : 0;
     entries = static_cast<int64_t>(reading.weight) * (difference.path() == "/lost+found" ? -1 : 1);
     is_unmarked |= evidence.mark < Mark::kDamaged;
-    is_refuted |= evidence.standing == Standing::kRefuted;
-    is_confirmed |= evidence.standing == Standing::kConfirmed;
+    is_refuted |= evidence.digest_check == DigestCheck::kMismatch;
+    is_confirmed |= evidence.digest_check == DigestCheck::kMatch;
     is_chosen |= is_same_replica(voters[i], source);
   }
   return {is_unmarked && (is_confirmed || !is_refuted),
-          untouched != 0,
+          unmodified != 0,
           std::max<int64_t>(votes, 1),
           is_confirmed,
-          untouched == copies,
+          unmodified == copies,
           entries,
           is_chosen};
 }
@@ -49,14 +49,14 @@ Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& diff
 // The digest of the best group. Nothing: two are equally good, or no copy can be read.
 std::optional<uint64_t> prevailing(const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
                                    const Id& source, Criterion ignored) {
-  std::optional<Merit> best;
+  std::optional<Rank> best;
   std::optional<uint64_t> digest;
   for (const Reading& reading : mismatch.readings) {
     if (!reading.is_readable() || reading.digest == digest) continue;
-    Merit merit = merit_of(reading.digest, mismatch, difference, voters, source);
-    merit.at(static_cast<size_t>(ignored)) = 0;
-    if (merit == best) digest.reset();
-    if (merit > best) best = merit, digest = reading.digest;
+    Rank rank = rank_of(reading.digest, mismatch, difference, voters, source);
+    rank.at(static_cast<size_t>(ignored)) = 0;
+    if (rank == best) digest.reset();
+    if (rank > best) best = rank, digest = reading.digest;
   }
   return digest;
 }
@@ -92,7 +92,8 @@ bool Difference::is_only_of_mtime() const {
   return mismatches.size() == 1 && readings.front().mtime && std::ranges::all_of(readings, has_same_rest);
 }
 
-std::vector<Mark> judge(const Difference& difference, std::span<const Id> voters, const Id& source, Criterion ignored) {
+std::vector<Mark> rank_copies(const Difference& difference, std::span<const Id> voters, const Id& source,
+                              Criterion ignored) {
   std::vector<Mark> decided(voters.size(), Mark::kNone), undecided(voters.size(), Mark::kTied);
   bool is_content_tied = false;
   for (const Mismatch& mismatch : difference.mismatches) {

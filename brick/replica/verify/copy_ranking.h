@@ -11,11 +11,11 @@
 namespace voldfs::replica {
 
 // What a replica's stored digests say of its copy of an inode.
-enum class Standing : uint8_t { kRefuted = 0, kUnknown = 1, kConfirmed = 2 };
+enum class DigestCheck : uint8_t { kMismatch = 0, kUnknown = 1, kMatch = 2 };
 
 // What a replica knows of its copy of an inode, apart from the copy itself.
 struct Evidence {
-  Standing standing = Standing::kUnknown;
+  DigestCheck digest_check = DigestCheck::kUnknown;
   uint64_t origin = 0;  // as in DigestTable::Note
   Mark mark = Mark::kNone;
   bool needs_fsck = false;
@@ -40,11 +40,11 @@ struct Difference {
 
 // What makes one group of equal copies better than another. The first that tells two groups apart decides.
 enum class Criterion : uint8_t {
-  kUnblemished,   // No stored digest refutes it, and not all of its copies are marked.
-  kAnyUntouched,  // Another program may have made the same change on several bricks, so this comes before the votes.
+  kNotKnownDamaged,  // No stored digest refutes it, and not all of its copies are marked.
+  kAnyUnmodified,    // Another program may have made the same change on several bricks, so this comes before the votes.
   kVotes,
   kConfirmed,  // by a stored digest
-  kAllUntouched,
+  kAllUnmodified,
   kEntries,  // Damage loses entries, and fsck gathers them in lost+found.
   kChosen,   // by the administrator
   kCount,
@@ -52,12 +52,12 @@ enum class Criterion : uint8_t {
 
 // Returns the mark that each copy deserves: kNone for the sound ones, of which there may be none. `source` is the
 // administrator's choice for a tie, or none. Only the test has a criterion `ignored`, to show that it is needed.
-std::vector<Mark> judge(const Difference& difference, std::span<const Id> voters, const Id& source,
-                        Criterion ignored = Criterion::kCount);
+std::vector<Mark> rank_copies(const Difference& difference, std::span<const Id> voters, const Id& source,
+                              Criterion ignored = Criterion::kCount);
 
-struct Judged {
+struct RankedDifference {
   Difference difference;
-  std::vector<Mark> marks;  // as judge() gives them
+  std::vector<Mark> marks;  // as rank_copies() gives them
 
   bool has_primary_lost() const { return marks[0] != Mark::kNone && std::ranges::count(marks, Mark::kNone) != 0; }
   // Whether a heal from the one replica would repair the other's copy.

@@ -1,4 +1,4 @@
-#include "brick/replica/verify/judgement.h"
+#include "brick/replica/verify/copy_ranking.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 namespace voldfs::replica {
 namespace {
 
-class Judgement : public testing::Test {
+class CopyRanking : public testing::Test {
  protected:
   using enum Mark;
   using Marks = std::vector<Mark>;
@@ -22,42 +22,42 @@ class Judgement : public testing::Test {
     evidence.resize(copies);
     Difference difference{{1, 1}, {}, std::move(evidence)};
     for (const auto& readings : ranges) difference.mismatches.push_back({{kind, {1, 1}}, readings});
-    return judge(difference, std::span(voters).first(copies), source);
+    return rank_copies(difference, std::span(voters).first(copies), source);
   }
   Evidence copy_of(size_t replica) const { return {.origin = DigestTable::origin_of(voters[replica])}; }
 
   const std::vector<Id> voters{Id::random(), Id::random(), Id::random(), Id::random()};
 };
 
-TEST_F(Judgement, ReadableCopy_BeatsAnyNumberOfOthers) {
+TEST_F(CopyRanking, ReadableCopy_BeatsAnyNumberOfOthers) {
   EXPECT_EQ(marks({{kBad, kBad, kOne}}), (Marks{kDamaged, kDamaged, kNone}));
   EXPECT_EQ(marks({{kLost, kLost, kOne}}), (Marks{kWithheld, kWithheld, kNone}));
   EXPECT_EQ(marks({{kBad, kBad}}, {}, voters[0]), (Marks{kDamaged, kDamaged}));
 }
 
-TEST_F(Judgement, HealedCopy_VotesOnlyAgainstItsOrigin) {
+TEST_F(CopyRanking, HealedCopy_VotesOnlyAgainstItsOrigin) {
   EXPECT_EQ(marks({{kOne, kOne, kOther}}), (Marks{kNone, kNone, kWithheld}));
   EXPECT_EQ(marks({{kOne, kOne, kOther}}, {{}, copy_of(0)}), Marks(3, kTied));
   EXPECT_EQ(marks({{kOne, kOne, kOther}}, {copy_of(3), copy_of(3)}), Marks(3, kTied));
   EXPECT_EQ(marks({{kOne, kOne, kOther}}, {copy_of(2), copy_of(2)}), (Marks{kNone, kNone, kWithheld}));
 }
 
-TEST_F(Judgement, Tie_IsBrokenByDigests_ThenByEntries_ThenByTheAdministrator) {
+TEST_F(CopyRanking, Tie_IsBrokenByDigests_ThenByEntries_ThenByTheAdministrator) {
   EXPECT_EQ(marks({{kOne, kOther}}), Marks(2, kTied));
   EXPECT_EQ(marks({{kOne, kOther}}, {}, voters[0]), (Marks{kNone, kWithheld}));
-  EXPECT_EQ(marks({{kOne, kOther}}, {{}, {Standing::kConfirmed}}, voters[0]), (Marks{kWithheld, kNone}));
-  EXPECT_EQ(marks({{kOne, kOne, kOther}}, {{Standing::kRefuted}}), (Marks{kWithheld, kWithheld, kNone}));
+  EXPECT_EQ(marks({{kOne, kOther}}, {{}, {DigestCheck::kMatch}}, voters[0]), (Marks{kWithheld, kNone}));
+  EXPECT_EQ(marks({{kOne, kOne, kOther}}, {{DigestCheck::kMismatch}}), (Marks{kWithheld, kWithheld, kNone}));
   EXPECT_EQ(marks({{{10, 2}, {11, 4}}}, {}, {}, Item::Kind::kEntry), (Marks{kDamaged, kNone}));
   EXPECT_EQ(marks({{{10, 2}, {11, 4}}}, {{.path = "/lost+found"}}, {}, Item::Kind::kEntry), (Marks{kNone, kDamaged}));
 }
 
-TEST_F(Judgement, EveryCopyIsWrongSomewhere_NoneIsWithheld) {
+TEST_F(CopyRanking, EveryCopyIsWrongSomewhere_NoneIsWithheld) {
   EXPECT_EQ(marks({{kOther, kOne, kOne}, {kOne, kOther, kOne}, {kOne, kOne, kOther}}), Marks(3, kTied));
 }
 
-TEST_F(Judgement, SameChangeOnTwoBricks_LosesToTheUntouchedCopy) {
-  constexpr Reading kTouched{.digest = 11, .doubt = Doubt::kAll};
-  EXPECT_EQ(marks({{kTouched, kTouched, kOne}}), (Marks{kWithheld, kWithheld, kNone}));
+TEST_F(CopyRanking, SameChangeOnTwoBricks_LosesToTheUnmodifiedCopy) {
+  constexpr Reading kOutOfBand{.digest = 11, .unverified = UnverifiedLevel::kAll};
+  EXPECT_EQ(marks({{kOutOfBand, kOutOfBand, kOne}}), (Marks{kWithheld, kWithheld, kNone}));
 }
 
 // The table of docs/design/damage.md, for the copies that have `digest`. A greater result is better.
@@ -71,16 +71,16 @@ std::vector<int> rank(const Difference& difference, uint64_t digest, bool is_fir
   };
   const int copies = count([](auto&, auto&) { return true; });
   const int marked = count([](auto&, auto& known) { return known.mark != Mark::kNone; });
-  const int refuted = count([](auto&, auto& known) { return known.standing == Standing::kRefuted; });
-  const int confirmed = count([](auto&, auto& known) { return known.standing == Standing::kConfirmed; });
-  const int touched = count([](auto& reading, auto&) { return reading.doubt != Doubt::kNone; });
+  const int refuted = count([](auto&, auto& known) { return known.digest_check == DigestCheck::kMismatch; });
+  const int confirmed = count([](auto&, auto& known) { return known.digest_check == DigestCheck::kMatch; });
+  const int out_of_band = count([](auto& reading, auto&) { return reading.unverified != UnverifiedLevel::kNone; });
   const int echoes = readings[0].digest == digest ? count([](auto&, auto& known) { return known.origin != 0; }) : 0;
-  return {marked < copies && (confirmed > 0 || refuted == 0), touched<copies, copies - echoes, confirmed> 0,
-          touched == 0, count([](auto& reading, auto&) { return reading.weight > 0; }) > 0,
+  return {marked < copies && (confirmed > 0 || refuted == 0), out_of_band<copies, copies - echoes, confirmed> 0,
+          out_of_band == 0, count([](auto& reading, auto&) { return reading.weight > 0; }) > 0,
           is_first_chosen && readings[0].digest == digest};
 }
 
-TEST_F(Judgement, EveryStateOfThreeCopies_HasTheDocumentedWinner_AndNeedsEveryCriterion) {
+TEST_F(CopyRanking, EveryStateOfThreeCopies_HasTheDocumentedWinner_AndNeedsEveryCriterion) {
   std::set<Criterion> needless;
   for (int each = 0; each < static_cast<int>(Criterion::kCount); ++each) needless.insert(static_cast<Criterion>(each));
   constexpr int kStatesOfCopy = 3 * 2 * 3 * 2;
@@ -93,8 +93,9 @@ TEST_F(Judgement, EveryStateOfThreeCopies_HasTheDocumentedWinner_AndNeedsEveryCr
     for (int copy = 0; copy < 3; ++copy) {
       Reading& reading = readings.emplace_back(std::array{kOne, kOther, kBad}.at(draw(3)));
       reading.weight = is_directory && reading.digest == kOther.digest ? 2 : 0;
-      reading.doubt = draw(2) == 1 ? Doubt::kAll : Doubt::kNone;
-      difference.evidence.push_back({.standing = static_cast<Standing>(draw(3)), .mark = draw(2) ? kDamaged : kNone});
+      reading.unverified = draw(2) == 1 ? UnverifiedLevel::kAll : UnverifiedLevel::kNone;
+      difference.evidence.push_back(
+          {.digest_check = static_cast<DigestCheck>(draw(3)), .mark = draw(2) ? kDamaged : kNone});
     }
     if (draw(2) == 1) difference.evidence[1].origin = copy_of(0).origin;
     if (std::ranges::count(readings, kOne.digest, &Reading::digest) == 0) continue;
@@ -103,7 +104,8 @@ TEST_F(Judgement, EveryStateOfThreeCopies_HasTheDocumentedWinner_AndNeedsEveryCr
     const auto one = rank(difference, kOne.digest, is_first_chosen);
     const auto other = rank(difference, kOther.digest, is_first_chosen);
     const auto is_right = [&](Criterion ignored) {
-      const Marks got = judge(difference, std::span(voters).first(3), is_first_chosen ? voters[0] : Id{}, ignored);
+      const Marks got =
+          rank_copies(difference, std::span(voters).first(3), is_first_chosen ? voters[0] : Id{}, ignored);
       for (size_t i = 0; i < got.size(); ++i) {
         const bool is_best = readings[i].digest == (one > other ? kOne : kOther).digest;
         const Mark of_readable = one == other ? kTied : is_best ? kNone : is_directory ? kDamaged : kWithheld;

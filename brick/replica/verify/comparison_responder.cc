@@ -1,4 +1,4 @@
-#include "brick/replica/verify/examiner.h"
+#include "brick/replica/verify/comparison_responder.h"
 
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
@@ -47,7 +47,7 @@ Result<std::optional<struct stat>> stat_by_key(const Tree& tree, const InodeKey&
 
 Timestamp ctime_in(const struct stat& status) { return {status.st_ctim.tv_sec, status.st_ctim.tv_nsec}; }
 
-Result<void> serve_panel(Examiner examiner, HealChannel& channel, Pacer& pacer) {
+Result<void> serve_group(ComparisonResponder responder, HealChannel& channel, Pacer& pacer) {
   std::optional<Pacer::Job> job;
   const auto rest = [&] {
     if (!job) job.emplace(pacer, JobKind::kVerification);
@@ -58,7 +58,7 @@ Result<void> serve_panel(Examiner examiner, HealChannel& channel, Pacer& pacer) 
     if (!request) return fail(request.error());
     if (request->type == HealMessage::kFinish) return channel.send(HealMessage::kReply, {});
     if (job) job->resume();
-    const auto reply = examiner.answer(request->type, request->payload, rest);
+    const auto reply = responder.answer(request->type, request->payload, rest);
     if (!reply)
       return reply.error().code == EPROTO ? channel.reject_message() : channel.abort("read the brick", reply.error());
     if (auto sent = channel.send(HealMessage::kReply, reply->bytes()); !sent) return sent;
@@ -67,8 +67,8 @@ Result<void> serve_panel(Examiner examiner, HealChannel& channel, Pacer& pacer) 
 
 }  // namespace
 
-Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byte> payload,
-                                      const std::function<void()>& rest) {
+Result<VarintWriter> ComparisonResponder::answer(HealMessage type, std::span<const std::byte> payload,
+                                                 const std::function<void()>& rest) {
   VarintReader request(payload);
   const auto nothing = [] { return VarintWriter(); };
   switch (type) {
@@ -78,9 +78,9 @@ Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byt
     case HealMessage::kPacedNames: return list_names(payload, rest);
     case HealMessage::kPasses: return merge_passes(request);
     case HealMessage::kSurvey: return survey();
-    case HealMessage::kWeigh: return weigh(request);
+    case HealMessage::kCollectEvidence: return collect_evidence(request);
     case HealMessage::kConfirm: return confirm(request).map(nothing);
-    case HealMessage::kVouch: return vouch(request).map(nothing);
+    case HealMessage::kMarkVerified: return mark_verified(request).map(nothing);
     case HealMessage::kMark: return mark(request).map(nothing);
     case HealMessage::kSwept: {
       const auto depth = static_cast<Depth>(request.number(static_cast<uint64_t>(Depth::kAll)));
@@ -93,7 +93,7 @@ Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byt
   }
 }
 
-Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, ProbeHooks hooks) {
+Result<VarintWriter> ComparisonResponder::probe(std::span<const std::byte> payload, ProbeHooks hooks) {
   // A full heal has given keys to all files from before the set, unless it had to skip this directory.
   hooks.before_directory = [this](int dir, const InodeKey& key) {
     quarantine_foreign_entries(copy_.tree, copy_.quarantine, dir, key, copy_.quarantine.mark_of(key) == Mark::kNone);
@@ -105,9 +105,9 @@ Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, ProbeHo
   VarintWriter reply;
   for (const Reading& reading : *readings) {
     reply.number(reading.former_digest);
-    if (link_features_ & kLinkDisputes) reply.number(reading.weight);
-    if (link_features_ & kLinkDoubts) {
-      reply.number(reading.digest).number(reading.core).number(static_cast<uint64_t>(reading.doubt));
+    if (link_features_ & kLinkRepair) reply.number(reading.weight);
+    if (link_features_ & kLinkOutOfBand) {
+      reply.number(reading.digest).number(reading.core).number(static_cast<uint64_t>(reading.unverified));
       reply.number(static_cast<uint64_t>(reading.error));
     } else if (reading.error != 0) {
       return fail(reading.error);
@@ -118,7 +118,8 @@ Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, ProbeHo
   return reply;
 }
 
-Result<VarintWriter> Examiner::list_names(std::span<const std::byte> payload, const std::function<void()>& rest) {
+Result<VarintWriter> ComparisonResponder::list_names(std::span<const std::byte> payload,
+                                                     const std::function<void()>& rest) {
   VarintWriter entries;
   const auto add = [&](const EntryDigest& entry) {
     entries.number(entry.name).number(entry.digest).number(entry.weight);
@@ -126,49 +127,49 @@ Result<VarintWriter> Examiner::list_names(std::span<const std::byte> payload, co
   return probe(payload, {rest, add}).map([&](VarintWriter reply) { return std::move(reply.append(entries)); });
 }
 
-Result<VarintWriter> Examiner::merge_passes(VarintReader& request) {
+Result<VarintWriter> ComparisonResponder::merge_passes(VarintReader& request) {
   Passes passes;
   std::span<const std::byte> bytes = request.blob();
   if (!encoding::take(bytes, passes) || !request.is_complete()) return fail(EPROTO);
   passes = copy_.sweeps.merge(passes);
-  uint64_t owed = 0;
-  for (const auto& [first, limit] : copy_.sweeps.owed()) {
+  uint64_t remaining = 0;
+  for (const auto& [first, limit] : copy_.sweeps.remaining()) {
     const auto count = copy_.tree.count_keys(first, limit);
     if (!count) return fail(count.error());
-    owed += *count;
+    remaining += *count;
   }
-  return VarintWriter().blob(std::as_bytes(std::span(&passes, 1))).number(owed);
+  return VarintWriter().blob(std::as_bytes(std::span(&passes, 1))).number(remaining);
 }
 
-VarintWriter Examiner::survey() {
+VarintWriter ComparisonResponder::survey() {
   surveyed_ = pass_clock_tick();
   const SweepSchedule::Due due = copy_.sweeps.due();
-  const std::vector<QuarantineEntry> disputes = copy_.quarantine.open_disputes();
-  const bool is_damaged = std::ranges::any_of(disputes, [](const auto& each) { return each.mark >= Mark::kDamaged; });
+  const std::vector<QuarantineEntry> unrepaired = copy_.quarantine.unrepaired_entries();
+  const bool is_damaged = std::ranges::any_of(unrepaired, [](const auto& each) { return each.mark >= Mark::kDamaged; });
   VarintWriter reply;
   reply.number(static_cast<uint64_t>(due.depth)).key(due.from).number(is_damaged ? 1 : 0);
-  for (const QuarantineEntry& entry : disputes)
+  for (const QuarantineEntry& entry : unrepaired)
     if (!entry.needs_fsck && !entry.inode.is_none()) reply.key(entry.inode);
   return reply;
 }
 
-Result<VarintWriter> Examiner::weigh(VarintReader& request) {
+Result<VarintWriter> ComparisonResponder::collect_evidence(VarintReader& request) {
   std::vector<InodeKey> keys;
   while (request.has_more() && keys.size() < kListedInodesMax) keys.push_back(request.key());
   if (!request.is_complete()) return fail(EPROTO);
   const std::vector<std::string> paths = paths_of(copy_.tree, keys);
   VarintWriter reply;
   for (size_t i = 0; i < keys.size(); ++i) {
-    const auto standing = standing_of(copy_, keys[i], true);
-    if (!standing) return fail(standing.error());
-    reply.number(static_cast<uint64_t>(*standing)).number(copy_.tree.digests().get(keys[i]).origin);
+    const auto digest_check = check_stored_digests(copy_, keys[i], true);
+    if (!digest_check) return fail(digest_check.error());
+    reply.number(static_cast<uint64_t>(*digest_check)).number(copy_.tree.digests().get(keys[i]).origin);
     reply.number(static_cast<uint64_t>(copy_.quarantine.mark_of(keys[i])));
     reply.number(copy_.quarantine.needs_fsck(keys[i]) ? 1 : 0).text(paths[i]);
   }
   return reply;
 }
 
-Result<void> Examiner::confirm(VarintReader& request) {
+Result<void> ComparisonResponder::confirm(VarintReader& request) {
   while (request.has_more()) {
     const InodeKey key = request.key();
     DigestTable::Note note{.attributes = request.number(), .content = request.number()};
@@ -185,34 +186,35 @@ Result<void> Examiner::confirm(VarintReader& request) {
   return {};
 }
 
-Result<void> Examiner::vouch(VarintReader& request) {
+Result<void> ComparisonResponder::mark_verified(VarintReader& request) {
   while (request.has_more()) {
     const InodeKey key = request.key();
     if (!request.is_valid()) return fail(EPROTO);
-    if (auto lowered = copy_.tree.ctimes().lower_doubt(key, Doubt::kNone); !lowered) return lowered;
+    if (auto lowered = copy_.tree.ctimes().lower_unverified_level(key, UnverifiedLevel::kNone); !lowered)
+      return lowered;
   }
   return {};
 }
 
 // On a full disk the marks hold until the process ends, and the next one begins with a sweep.
-Result<void> Examiner::mark(VarintReader& request) {
-  std::set<InodeKey> sound;
+Result<void> ComparisonResponder::mark(VarintReader& request) {
+  std::set<InodeKey> intact;
   Result<void> saved;
   while (request.has_more()) {
     QuarantineEntry entry{.path = request.text(), .reason = request.text(), .inode = request.key()};
     entry.mark = static_cast<Mark>(request.number(static_cast<uint64_t>(Mark::kWithheld)));
     if (!request.is_valid()) return fail(EPROTO);
-    if (entry.mark == Mark::kNone) sound.insert(entry.inode);
+    if (entry.mark == Mark::kNone) intact.insert(entry.inode);
     else if (auto raised = copy_.quarantine.raise(entry); !raised) saved = raised;
   }
-  const auto closed = copy_.quarantine.close_entries([&](const auto& entry) { return sound.contains(entry.inode); });
+  const auto closed = copy_.quarantine.close_entries([&](const auto& entry) { return intact.contains(entry.inode); });
   if (saved) saved = closed;
   if (!saved && !store::is_full(saved.error())) return saved;
   if (!saved) spdlog::warn("dispute_unwritten error={}", saved.error().code);
   return sync_file_system(copy_.tree.dot()) == 0 ? Result<void>() : fail_errno();
 }
 
-Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool with_content) {
+Result<DigestCheck> check_stored_digests(const ComparedCopy& copy, const InodeKey& key, bool with_content) {
   const DigestTable::Note note = copy.tree.digests().get(key);
   mode_t mode = 0;
   const auto holds = [&] {
@@ -221,25 +223,25 @@ Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool
       return status && note.holds_at(ctime_in(*status));
     });
   };
-  if (const auto held = holds(); !held || !*held) return held.map([](bool) { return Standing::kUnknown; });
+  if (const auto held = holds(); !held || !*held) return held.map([](bool) { return DigestCheck::kUnknown; });
   std::vector<Probe> probes{{Item::Kind::kAttributes, key}};
   if (with_content && S_ISDIR(mode)) probes.push_back({Item::Kind::kEntry, key, 0, 1});
   if (with_content && S_ISREG(mode)) probes.push_back({Item::Kind::kData, key, 0, INT64_MAX});
   const auto readings = read_probes(copy.tree, copy.quarantine, probes);
   if (!readings) return fail(readings.error());
   return holds().map([&](bool still_holds) {
-    if (!still_holds || !std::ranges::all_of(*readings, &Reading::is_readable)) return Standing::kUnknown;
+    if (!still_holds || !std::ranges::all_of(*readings, &Reading::is_readable)) return DigestCheck::kUnknown;
     const Reading& attributes = readings->front();
     const bool fits = (attributes.digest == note.attributes || attributes.former_digest == note.attributes) &&
                       (probes.size() == 1 || readings->back().summand() == note.content);
-    return fits ? Standing::kConfirmed : Standing::kRefuted;
+    return fits ? DigestCheck::kMatch : DigestCheck::kMismatch;
   });
 }
 
-Explained<void> be_verified(const ExaminedCopy& copy, Link& link, Pacer& pacer) {
+Explained<void> serve_comparison(const ComparedCopy& copy, Link& link, Pacer& pacer) {
   const LowIoPriority priority;
   HealChannel channel(link, HealOptions().silence_ms);
-  return serve_panel({copy, link.features()}, channel, pacer) ? Explained<void>() : explain(channel.failure());
+  return serve_group({copy, link.features()}, channel, pacer) ? Explained<void>() : explain(channel.failure());
 }
 
 }  // namespace voldfs::replica

@@ -1,4 +1,4 @@
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -15,7 +15,7 @@
 namespace voldfs::replica {
 namespace {
 
-class HealSalvage : public HealFixture {
+class HealQuarantine : public HealFixture {
  protected:
   using Kept = std::map<std::string, std::string>;  // contents by path
 
@@ -38,8 +38,8 @@ class HealSalvage : public HealFixture {
     return found;
   }
   InodeKey key_of(const std::string& path) const { return target.tree().key_at(target.root(), path.c_str()).value(); }
-  void dispute(const Item& item) const {
-    open_disputes(target.tree(), target.quarantine(), {&item, 1}, "A reason.");
+  void damage_entry(const Item& item) const {
+    mark_damaged(target.tree(), target.quarantine(), {&item, 1}, "A reason.");
     target.journal().invalidate(Condition::kInexact, {&item, 1});
   }
   // So that the target's disk has no more room for disputed copies.
@@ -50,7 +50,7 @@ class HealSalvage : public HealFixture {
   }
 };
 
-TEST_F(HealSalvage, LossesThatUpdatesExplain_KeepNothing) {
+TEST_F(HealQuarantine, LossesThatUpdatesExplain_KeepNothing) {
   mkdir("dir");
   for (const char* name : {"dir/below", "removed", "overwritten", "cut", "punched", "renamed", "replaced"})
     write(name, 100'000);
@@ -66,7 +66,7 @@ TEST_F(HealSalvage, LossesThatUpdatesExplain_KeepNothing) {
   EXPECT_THAT(target.quarantine().list("", 1), testing::IsEmpty());
 }
 
-TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKept) {
+TEST_F(HealQuarantine, LossesThatNoUpdateExplains_AreKept) {
   mkdir("dir");
   mkdir("dir/inner");
   for (const char* name : {"dir/inner/below", "vanished", "rotten", "emptied"}) write(name, 100'000);
@@ -86,7 +86,7 @@ TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKept) {
   EXPECT_EQ(kept(true), surely_lost);
 }
 
-TEST_F(HealSalvage, OnlyCopyInSyncIsTouched_NamesStay_AndWhatItReplacesIsDisputed) {
+TEST_F(HealQuarantine, OnlyCopyInSyncIsModifiedOutOfBand_NamesStay_AndWhatItReplacesIsDisputed) {
   mkdir("dir");
   for (const char* name : {"dir/held", "dir/moved", "dir/replaced", "quiet", "written"}) write(name, 1000);
   join_and_leave();
@@ -111,7 +111,7 @@ TEST_F(HealSalvage, OnlyCopyInSyncIsTouched_NamesStay_AndWhatItReplacesIsDispute
   EXPECT_TRUE(std::filesystem::exists(target.path("dir/new")));
 }
 
-TEST_F(HealSalvage, RemovedFileLivesOnInABackupOfThePrimary_ItsNameGoes) {
+TEST_F(HealQuarantine, RemovedFileLivesOnInABackupOfThePrimary_ItsNameGoes) {
   write("file", 1000);
   join_and_leave();
   primary->is_alone = true;
@@ -122,7 +122,7 @@ TEST_F(HealSalvage, RemovedFileLivesOnInABackupOfThePrimary_ItsNameGoes) {
   EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
 }
 
-TEST_F(HealSalvage, RotInARegionThatACrashLeftDirty_TheSoundCopyIsKept) {
+TEST_F(HealQuarantine, RotInARegionThatACrashLeftDirty_TheIntactCopyIsKept) {
   write("image", 2 * kMiB);
   join(target);
   write("image", 100, kMiB);
@@ -135,7 +135,7 @@ TEST_F(HealSalvage, RotInARegionThatACrashLeftDirty_TheSoundCopyIsKept) {
   EXPECT_TRUE(kept(false) == before);
 }
 
-TEST_F(HealSalvage, PrimaryOfAnEarlierRelease_ExplainsNothing) {
+TEST_F(HealQuarantine, PrimaryOfAnEarlierRelease_ExplainsNothing) {
   write("removed", 100);
   join_and_leave();
   const Kept before = on_target({"removed"});
@@ -145,13 +145,13 @@ TEST_F(HealSalvage, PrimaryOfAnEarlierRelease_ExplainsNothing) {
   EXPECT_EQ(kept(false), before);
 }
 
-TEST_F(HealSalvage, DisputedName_KeepsAllBelowIt_DespiteARecord_AndAcrossARestart) {
+TEST_F(HealQuarantine, DisputedName_KeepsAllBelowIt_DespiteARecord_AndAcrossARestart) {
   mkdir("dir");
   write_files("dir/file", 2, 100);
   write("dir/moves", 100);
   join_and_leave();
   const Kept before = on_target({"dir/file0", "dir/file1"});
-  dispute({Item::Kind::kEntry, store::kRootKey, "dir"});
+  damage_entry({Item::Kind::kEntry, store::kRootKey, "dir"});
   target.restart();
   rename("dir/moves", "moved");
   unlink("dir/file0");
@@ -160,14 +160,14 @@ TEST_F(HealSalvage, DisputedName_KeepsAllBelowIt_DespiteARecord_AndAcrossARestar
   heal_and_compare();
   target.restart();
   EXPECT_EQ(kept(true), before);
-  EXPECT_FALSE(target.quarantine().has_open_dispute());
+  EXPECT_FALSE(target.quarantine().has_unrepaired());
   for (const QuarantineEntry& entry : target.quarantine().list("", 100)) {
     EXPECT_THAT(entry.path, testing::AnyOf("/dir", "/dir/file0", "/dir/file1"));
     EXPECT_LT(::getxattr(target.path(".voldfs/quarantine/" + entry.id).c_str(), store::kXattrKey, nullptr, 0), 0);
   }
 }
 
-TEST_F(HealSalvage, HealIsCutAtEachMessage_DisputedFilesKeepTheirPaths) {
+TEST_F(HealQuarantine, HealIsCutAtEachMessage_DisputedFilesKeepTheirPaths) {
   join(target);
   for (int cut = 1; !HasFailure(); ++cut) {
     const std::string dir = "dir" + std::to_string(cut);
@@ -178,7 +178,7 @@ TEST_F(HealSalvage, HealIsCutAtEachMessage_DisputedFilesKeepTheirPaths) {
     const std::string before = content_of(target.path(dir + "/file"));
     unlink(dir + "/file");
     unlink(dir, AT_REMOVEDIR);
-    dispute({Item::Kind::kEntry, store::kRootKey, dir});
+    damage_entry({Item::Kind::kEntry, store::kRootKey, dir});
     int messages = 0;
     const bool is_cut =
         !primary->heal(target, {.freeze_ms = 60'000}, [&](auto) { return ++messages != cut; }).error.empty();
@@ -192,12 +192,12 @@ TEST_F(HealSalvage, HealIsCutAtEachMessage_DisputedFilesKeepTheirPaths) {
   }
 }
 
-TEST_F(HealSalvage, LargeFile_KeepsOnlyTheReplacedRange) {
+TEST_F(HealQuarantine, LargeFile_KeepsOnlyTheReplacedRange) {
   write("large", 8 * kMiB);
   join_and_leave();
   const std::string before = content_of(target.path("large"));
   source.overwrite("large", 5 * kMiB, "rot");
-  dispute({Item::Kind::kData, key_of("large"), {}, 0, Item::kToEnd});
+  damage_entry({Item::Kind::kData, key_of("large"), {}, 0, Item::kToEnd});
   heal_and_compare();
   const std::string copy = kept(true)["/large"];
   ASSERT_EQ(copy.size(), before.size());
@@ -205,7 +205,7 @@ TEST_F(HealSalvage, LargeFile_KeepsOnlyTheReplacedRange) {
   EXPECT_EQ(target.quarantine().summary().disputed.bytes, uint64_t{64} << 10);
 }
 
-TEST_F(HealSalvage, NoRoom_DisputedCopyStays_AndTheHealSaysWhy) {
+TEST_F(HealQuarantine, NoSpace_DisputedCopyStays_AndTheHealSaysWhy) {
   write_files("file", 2, 100);
   join(target);
   for (const bool vanishes : {false, true}) {
@@ -213,8 +213,8 @@ TEST_F(HealSalvage, NoRoom_DisputedCopyStays_AndTheHealSaysWhy) {
     primary->drop(target);
     if (vanishes) unlink(name);
     else source.overwrite(name, 0, "rot");
-    dispute(vanishes ? Item{Item::Kind::kEntry, store::kRootKey, name}
-                     : Item{Item::Kind::kData, key_of(name), {}, 0, 9});
+    damage_entry(vanishes ? Item{Item::Kind::kEntry, store::kRootKey, name}
+                          : Item{Item::Kind::kData, key_of(name), {}, 0, 9});
     const std::string filler = fill_quarantine();
     EXPECT_THAT(primary->heal(target).error, testing::HasSubstr("no room for the disputed copy of /" + name));
     ASSERT_TRUE(target.quarantine().discard(filler));
@@ -223,7 +223,7 @@ TEST_F(HealSalvage, NoRoom_DisputedCopyStays_AndTheHealSaysWhy) {
   }
 }
 
-TEST_F(HealSalvage, PrimaryHasLostAChangedFile_GivesWay_OrElseTheTargetKeepsItsCopy) {
+TEST_F(HealQuarantine, PrimaryHasLostAChangedFile_GivesWay_OrElseTheTargetKeepsItsCopy) {
   mkdir("dir");
   write("dir/file", 100);
   join_and_leave();
@@ -242,7 +242,7 @@ TEST_F(HealSalvage, PrimaryHasLostAChangedFile_GivesWay_OrElseTheTargetKeepsItsC
   EXPECT_EQ(target.quarantine().mark_of(key_of("dir/file")), Mark::kWithheld);  // it lacks the last write
 }
 
-TEST_F(HealSalvage, RemovalThatACrashHasCut_IsNoDamage_WheneverItsDirectoryGoes) {
+TEST_F(HealQuarantine, RemovalThatACrashHasCut_IsNoDamage_WheneverItsDirectoryGoes) {
   mkdir("top");
   join(target);
   for (int message = 1; message < 10; ++message) {
@@ -263,25 +263,25 @@ TEST_F(HealSalvage, RemovalThatACrashHasCut_IsNoDamage_WheneverItsDirectoryGoes)
     EXPECT_EQ(primary->heal(target, {.freeze_ms = 60'000, .batch_steps = 1}, hook).error, "");
     if (left > 0) unlink("top/dir", AT_REMOVEDIR);
     expect_equal_trees();
-    EXPECT_FALSE(source.quarantine().has_open_dispute() || target.quarantine().has_open_dispute()) << message;
+    EXPECT_FALSE(source.quarantine().has_unrepaired() || target.quarantine().has_unrepaired()) << message;
   }
 }
 
-TEST_F(HealSalvage, EachHasLostAnotherFileOfOneDirectory_TheTargetEndsWithBoth) {
+TEST_F(HealQuarantine, EachHasLostAnotherFileOfOneDirectory_TheTargetEndsWithBoth) {
   write_files("file", 2, 100);
   join_and_leave();
   const Kept before = on_target({"file0", "file1"});
   const InodeKey lost_here = key_of("file0");
   std::filesystem::remove(target.path("file0"));
   std::filesystem::remove(source.path("file1"));
-  dispute({Item::Kind::kAttributes, lost_here});
+  damage_entry({Item::Kind::kAttributes, lost_here});
   EXPECT_EQ(primary->heal(target).error, "");
   EXPECT_EQ(on_target({"file0", "file1"}), before);
-  EXPECT_FALSE(target.quarantine().has_open_dispute());
+  EXPECT_FALSE(target.quarantine().has_unrepaired());
   EXPECT_EQ(source.quarantine().mark_of(key_of("file1")), Mark::kDamaged);
 }
 
-TEST_F(HealSalvage, WithheldAtThePrimary_IsNotCopied_AndIsWithheldOnABlankTarget) {
+TEST_F(HealQuarantine, WithheldAtThePrimary_IsNotCopied_AndIsWithheldOnABlankTarget) {
   write_files("file", 2, 100);
   const InodeKey key = source.tree().key_at(source.root(), "file0").value();
   ASSERT_TRUE(source.quarantine().raise({.inode = key, .mark = Mark::kWithheld}));
@@ -290,7 +290,7 @@ TEST_F(HealSalvage, WithheldAtThePrimary_IsNotCopied_AndIsWithheldOnABlankTarget
   EXPECT_EQ(target.quarantine().mark_of(key), Mark::kWithheld);
 }
 
-TEST_F(HealSalvage, PrimaryHasLostItsIndex_RebuildsIt_AndSendsEveryChange) {
+TEST_F(HealQuarantine, PrimaryHasLostItsIndex_RebuildsIt_AndSendsEveryChange) {
   mkdir("dir");
   write("dir/file", 100);
   join_and_leave();
@@ -303,7 +303,7 @@ TEST_F(HealSalvage, PrimaryHasLostItsIndex_RebuildsIt_AndSendsEveryChange) {
   heal_and_compare();
 }
 
-TEST_F(HealSalvage, PreallocatedMeanwhile_IsPreallocatedOnTheTarget) {
+TEST_F(HealQuarantine, PreallocatedMeanwhile_IsPreallocatedOnTheTarget) {
   ASSERT_EQ(disk().ftruncate(open("image").get(), 8 * kMiB), 0);
   join_and_leave();
   ASSERT_EQ(disk().fallocate(open("image").get(), 0, 0, 8 * kMiB), 0);
@@ -313,7 +313,7 @@ TEST_F(HealSalvage, PreallocatedMeanwhile_IsPreallocatedOnTheTarget) {
   EXPECT_GE(status.st_blocks * S_BLKSIZE, 8 * kMiB);
 }
 
-TEST_F(HealSalvage, UnexplainedCopies_GoOnlyForSpace_AndLeaveAWarning) {
+TEST_F(HealQuarantine, UnexplainedCopies_GoOnlyForSpace_AndLeaveAWarning) {
   Quarantine& quarantine = target.quarantine();
   QuarantineEntry old{.path = "/old", .time = 1}, disputed{.is_disputed = true, .time = 1, .is_open = true};
   for (QuarantineEntry* entry : {&old, &disputed}) ASSERT_TRUE(quarantine.save(*entry));
@@ -335,7 +335,7 @@ TEST_F(HealSalvage, UnexplainedCopies_GoOnlyForSpace_AndLeaveAWarning) {
   EXPECT_FALSE(target.quarantine().summary().dropped);
 }
 
-TEST_F(HealSalvage, LastCopy_IsKnownByItsFlag_OrByTheSentenceOfAnOlderRelease) {
+TEST_F(HealQuarantine, LastCopy_IsKnownByItsFlag_OrByTheSentenceOfAnOlderRelease) {
   ASSERT_TRUE(target.quarantine().open_folder());
   const auto store = [&](const std::string& id, const std::string& fields) {
     target.overwrite(".voldfs/quarantine/" + id, 0, "content");
@@ -352,7 +352,7 @@ TEST_F(HealSalvage, LastCopy_IsKnownByItsFlag_OrByTheSentenceOfAnOlderRelease) {
   EXPECT_THAT(flags, testing::ElementsAre(true, false, true));
 }
 
-TEST_F(HealSalvage, TornDescription_KeepsTheEntryAndItsKind) {
+TEST_F(HealQuarantine, TornDescription_KeepsTheEntryAndItsKind) {
   ASSERT_TRUE(target.quarantine().open_folder());
   target.overwrite(".voldfs/quarantine/disputed-1", 0, "content");
   target.overwrite(".voldfs/quarantine/disputed-1.json", 0, R"({"path": 5)");

@@ -1,4 +1,4 @@
-#include "brick/replica/heal/salvage.h"
+#include "brick/replica/heal/quarantine_writer.h"
 
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
@@ -31,7 +31,7 @@ constexpr const char* kNoUpdateReason = "A heal found a difference that no recor
 constexpr const char* kSkippedReason =
     "A heal could not read the primary's copy, so this one may be outdated or incomplete. It is not served.";
 constexpr const char* kTieOverwrittenReason = "A heal has replaced this copy during a tie.";
-constexpr const char* kTouchedSourceReason =
+constexpr const char* kOutOfBandSourceReason =
     "A heal has replaced this copy with the only one in sync, which another program had touched on its brick.";
 constexpr const char* kMountedOnReason =
     "Something is mounted on an entry of this directory in the brick. Unmount it, and restart this replica.";
@@ -74,22 +74,22 @@ Result<void> copy_readable(int from, int to, uint64_t begin, uint64_t end) {
 }
 
 // A lost inode has no path until a heal has brought it back.
-void add_paths_to_disputes(const Tree& tree, Quarantine& quarantine) {
-  std::vector<QuarantineEntry> disputes = quarantine.open_disputes();
-  std::erase_if(disputes, [](const QuarantineEntry& entry) { return entry.path.starts_with('/'); });
-  if (disputes.empty()) return;
-  std::vector<InodeKey> keys(disputes.size());
-  std::ranges::transform(disputes, keys.begin(), &QuarantineEntry::inode);
+void add_paths_to_unrepaired(const Tree& tree, Quarantine& quarantine) {
+  std::vector<QuarantineEntry> unrepaired = quarantine.unrepaired_entries();
+  std::erase_if(unrepaired, [](const QuarantineEntry& entry) { return entry.path.starts_with('/'); });
+  if (unrepaired.empty()) return;
+  std::vector<InodeKey> keys(unrepaired.size());
+  std::ranges::transform(unrepaired, keys.begin(), &QuarantineEntry::inode);
   const std::vector<std::string> paths = paths_of(tree, keys);
-  for (size_t i = 0; i < disputes.size(); ++i) {
-    disputes[i].path = path_below(paths[i], disputes[i].name);
-    quarantine.raise_or_log(std::move(disputes[i]));
+  for (size_t i = 0; i < unrepaired.size(); ++i) {
+    unrepaired[i].path = path_below(paths[i], unrepaired[i].name);
+    quarantine.raise_or_log(std::move(unrepaired[i]));
   }
 }
 
 }  // namespace
 
-void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason) {
+void mark_damaged(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason) {
   std::vector<InodeKey> keys(items.size());
   std::ranges::transform(items, keys.begin(), &Item::inode);
   const std::vector<std::string> paths = paths_of(tree, keys);
@@ -112,12 +112,12 @@ void mark_unreadable(const Tree& tree, Quarantine& quarantine, const Item& item)
 }
 
 // That writes nothing. A heal that has failed leaves the disputes open.
-Salvage::~Salvage() {
+QuarantineWriter::~QuarantineWriter() {
   static_cast<void>(quarantine_.close_entries([](const QuarantineEntry& entry) { return !entry.is_disputed; }));
 }
 
-Result<void> Salvage::finish() {
-  add_paths_to_disputes(tree_, quarantine_);
+Result<void> QuarantineWriter::finish() {
+  add_paths_to_unrepaired(tree_, quarantine_);
   std::vector<InodeKey> repaired;
   auto closed = quarantine_.close_entries([&](const QuarantineEntry& entry) {
     const bool is_still_tied = entry.mark == Mark::kTied && entry.content == Content::kNone;
@@ -126,28 +126,29 @@ Result<void> Salvage::finish() {
     return true;
   });
   for (const InodeKey& key : repaired)
-    if (closed) closed = tree_.ctimes().lower_doubt(key, Doubt::kNone);
+    if (closed) closed = tree_.ctimes().lower_unverified_level(key, UnverifiedLevel::kNone);
   return closed;
 }
 
-void Salvage::doubt(const InodeKey& key) {
-  if (doubted_.size() < kLostInodesMax) doubted_.add(key, key_after(key));
-  else doubted_.add_joined(key, key_after(key));
+void QuarantineWriter::distrust_source(const InodeKey& key) {
+  if (untrusted_.size() < kLostInodesMax) untrusted_.add(key, key_after(key));
+  else untrusted_.add_joined(key, key_after(key));
 }
 
 // An inode that this heal has made has no id yet. Attributes alone do not hold a heal up.
-Result<void> Salvage::before_attributes(const InodeKey& key, const LinkedInode& inode, const InodeState& wanted) {
+Result<void> QuarantineWriter::before_attributes(const InodeKey& key, const LinkedInode& inode,
+                                                 const InodeState& wanted) {
   const InodeStat& own = inode.state.stat;
-  doubts_a_directory_ |= S_ISDIR(own.mode) && doubted_.contains(key);
+  has_untrusted_directory_ |= S_ISDIR(own.mode) && untrusted_.contains(key);
   const bool has_same_rights = own.uid == wanted.stat.uid && own.gid == wanted.stat.gid && own.mode == wanted.stat.mode;
-  if (has_same_rights || !doubted_.contains(key) || !inode.state.xattrs.contains(store::kXattrId)) return {};
-  const Reason reason = as_last_copy(fmt::format("{} It had the owner {}:{} and the mode {:04o}.", kTouchedSourceReason,
-                                                 own.uid, own.gid, own.mode & ALLPERMS));
+  if (has_same_rights || !untrusted_.contains(key) || !inode.state.xattrs.contains(store::kXattrId)) return {};
+  const Reason reason = as_last_copy(fmt::format("{} It had the owner {}:{} and the mode {:04o}.",
+                                                 kOutOfBandSourceReason, own.uid, own.gid, own.mode & ALLPERMS));
   const auto raised = quarantine_.raise({.path = known_path_of(tree_, inode.fd.get()), .reason = reason, .inode = key});
   return raised || store::is_full(raised.error()) ? Result<void>() : raised;
 }
 
-Result<void> Salvage::skip(const InodeKey& key, const std::optional<std::string>& outdated_path) {
+Result<void> QuarantineWriter::skip(const InodeKey& key, const std::optional<std::string>& outdated_path) {
   const auto marked =
       !outdated_path ? Result<void>()
                      : quarantine_.raise(
@@ -156,7 +157,8 @@ Result<void> Salvage::skip(const InodeKey& key, const std::optional<std::string>
   return marked;
 }
 
-Result<void> Salvage::leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark, bool is_mounted_on) {
+Result<void> QuarantineWriter::leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark,
+                                             bool is_mounted_on) {
   return quarantine_.raise({.path = path,
                             .reason = is_mounted_on ? kMountedOnReason : kNeedsFsckReason,
                             .inode = key,
@@ -164,72 +166,72 @@ Result<void> Salvage::leave_to_fsck(const InodeKey& key, const std::string& path
                             .needs_fsck = true});
 }
 
-Result<void> Salvage::open() {
-  for (const QuarantineEntry& entry : quarantine_.open_disputes())
+Result<void> QuarantineWriter::open() {
+  for (const QuarantineEntry& entry : quarantine_.unrepaired_entries())
     if (entry.mark != Mark::kTied) compared_.insert(entry.inode);
   return tree_.mapped_files().map([&](std::set<InodeKey> keys) { mapped_ = std::move(keys); });
 }
 
-LostName Salvage::judge(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key,
-                        const LostName* of_dir) const {
+LostName QuarantineWriter::classify_lost_name(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key,
+                                              const LostName* of_dir) const {
   using enum LostName::Cause;
   const std::string escaped = escape_invalid_utf8(name);
   LostName lost = of_dir != nullptr ? *of_dir : LostName{known_path_of(tree_, dir)};
   lost.path = path_below(lost.path.empty() ? "?" : lost.path, escaped);
   lost.dir = of_dir != nullptr ? InodeKey{} : dir_key;
   lost.name = name;
-  if (lost.cause == kDispute) return lost;
-  if (explanations_.has_name(dir_key, name)) lost.cause = kUpdate;
-  else if (doubted_.contains(dir_key))
-    return {lost.path, kDispute, as_last_copy(kTouchedSourceReason), lost.dir, lost.name};
+  if (lost.cause == kDamage) return lost;
+  if (logged_changes_.has_name(dir_key, name)) lost.cause = kUpdate;
+  else if (untrusted_.contains(dir_key))
+    return {lost.path, kDamage, as_last_copy(kOutOfBandSourceReason), lost.dir, lost.name};
   // Damage to one entry casts doubt on the other differences of its directory.
   const auto beside = lost.cause == kUpdate ? std::nullopt : quarantine_.find_open(dir_key, std::nullopt);
   for (const auto& entry : {quarantine_.find_open(key), quarantine_.find_open(dir_key, escaped), beside}) {
-    if (entry && entry->is_disputed) return {lost.path, kDispute, entry->reason, lost.dir, lost.name};
+    if (entry && entry->is_disputed) return {lost.path, kDamage, entry->reason, lost.dir, lost.name};
   }
   return lost;
 }
 
-LostName Salvage::recall(const InodeKey& key) const {
+LostName QuarantineWriter::find_lost_name(const InodeKey& key) const {
   using enum LostName::Cause;
   if (const auto entry = quarantine_.find_open(key); entry && entry->is_disputed)
-    return {entry->path, kDispute, entry->reason};
-  return {"?", quarantine_.has_open_dispute() ? kDispute : kUnknown,
+    return {entry->path, kDamage, entry->reason};
+  return {"?", quarantine_.has_unrepaired() ? kDamage : kUnknown,
           as_last_copy("A heal of a damaged copy was interrupted.")};
 }
 
-Result<void> Salvage::before_staging(const LostName& lost, const InodeKey& key) {
-  if (lost.cause != LostName::Cause::kDispute || key.is_none() || is_bookkeeping(lost.path)) return {};
+Result<void> QuarantineWriter::before_staging(const LostName& lost, const InodeKey& key) {
+  if (lost.cause != LostName::Cause::kDamage || key.is_none() || is_bookkeeping(lost.path)) return {};
   if (const auto known = quarantine_.find_open(key); known && known->is_disputed) return {};
   QuarantineEntry entry{
       .is_disputed = true, .path = lost.path, .reason = as_removal(lost.reason), .inode = key, .is_open = true};
   // The inode takes its room when it is kept. Until then it is safe where it is staged.
-  return conclude(entry, claim_room(entry, 0).and_then([&] { return quarantine_.save(entry); })).map([](bool) {});
+  return conclude(entry, claim_space(entry, 0).and_then([&] { return quarantine_.save(entry); })).map([](bool) {});
 }
 
-Result<void> Salvage::withdraw(const InodeKey& key) {
+Result<void> QuarantineWriter::withdraw(const InodeKey& key) {
   const auto entry = quarantine_.find_open(key);
   const bool is_needless = entry && entry->content == Content::kNone && entry->reason.is_removal;
   return is_needless ? quarantine_.discard(entry->id, true) : Result<void>();
 }
 
-Result<bool> Salvage::keep_inode(const LostName& lost, int inode, const InodeKey& key, const Move& move) {
+Result<bool> QuarantineWriter::keep_inode(const LostName& lost, int inode, const InodeKey& key, const Move& move) {
   if (lost.cause == LostName::Cause::kUpdate || is_bookkeeping(lost.path)) return false;
   struct stat status {};
   if (::fstat(inode, &status) != 0) return fail_errno();
   if (status.st_size == 0) return false;  // a stub too; the entry of a dispute stays, and tells the name
-  QuarantineEntry entry{.is_disputed = lost.cause == LostName::Cause::kDispute, .path = lost.path, .inode = key};
+  QuarantineEntry entry{.is_disputed = lost.cause == LostName::Cause::kDamage, .path = lost.path, .inode = key};
   entry.reason = entry.is_disputed ? lost.reason : Reason(kNoUpdateReason);
   const auto known = quarantine_.find_open(key);
   if (known && known->is_disputed && known->content == Content::kNone) entry = *known;
-  return conclude(entry, claim_room(entry, allocated_bytes(status)).and_then([&] {
+  return conclude(entry, claim_space(entry, allocated_bytes(status)).and_then([&] {
     entry.bytes = allocated_bytes(status);
     return move_inode(entry, inode, move);
   }));
 }
 
 // The key goes first, so that no crash leaves a key that leads into the quarantine.
-Result<void> Salvage::move_inode(QuarantineEntry& entry, int inode, const Move& move) {
+Result<void> QuarantineWriter::move_inode(QuarantineEntry& entry, int inode, const Move& move) {
   const auto folder = quarantine_.open_folder();
   if (!folder) return fail(folder.error());
   entry.content = Content::kWhole;
@@ -250,15 +252,15 @@ Result<void> Salvage::move_inode(QuarantineEntry& entry, int inode, const Move& 
   return moved;
 }
 
-RangeSet<uint64_t> Salvage::at_risk(const InodeKey& key, uint64_t begin, uint64_t end) const {
+RangeSet<uint64_t> QuarantineWriter::at_risk(const InodeKey& key, uint64_t begin, uint64_t end) const {
   const auto entry = quarantine_.find_open(key);
   if (mapped_.contains(key) || (entry && entry->content == Content::kWhole)) return {};
-  return (entry && entry->is_disputed) || doubted_.contains(key) ? RangeSet<uint64_t>().gaps(begin, end)
-                                                                 : explanations_.unexplained(key, begin, end);
+  return (entry && entry->is_disputed) || untrusted_.contains(key) ? RangeSet<uint64_t>().gaps(begin, end)
+                                                                   : logged_changes_.unexplained(key, begin, end);
 }
 
-Result<void> Salvage::before_write(const InodeKey& key, const LinkedInode& file, uint64_t offset,
-                                   std::span<const std::byte> data, std::span<std::byte> buffer) {
+Result<void> QuarantineWriter::before_write(const InodeKey& key, const LinkedInode& file, uint64_t offset,
+                                            std::span<const std::byte> data, std::span<std::byte> buffer) {
   const RangeSet<uint64_t> risks = at_risk(key, offset, offset + data.size());
   if (risks.empty() || next_data(file.fd.get(), offset).value_or(offset) >= offset + data.size()) return {};
   const auto present = buffer.first(data.size());  // the comparison has brought it into the page cache
@@ -278,7 +280,8 @@ Result<void> Salvage::before_write(const InodeKey& key, const LinkedInode& file,
   return {};
 }
 
-Result<void> Salvage::before_clearing(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end) {
+Result<void> QuarantineWriter::before_clearing(const InodeKey& key, const LinkedInode& file, uint64_t begin,
+                                               uint64_t end) {
   for (const auto& [from, to] : at_risk(key, begin, end)) {
     const auto data = next_data(file.fd.get(), from);
     if (!data) return fail(data.error());
@@ -287,17 +290,18 @@ Result<void> Salvage::before_clearing(const InodeKey& key, const LinkedInode& fi
   return {};
 }
 
-Result<void> Salvage::keep_range(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end) {
+Result<void> QuarantineWriter::keep_range(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end) {
   QuarantineEntry entry = quarantine_.find_open(key).value_or(QuarantineEntry{});
   if (entry.id.empty()) {
     entry = {.path = known_path_of(tree_, file.fd.get()), .reason = kNoUpdateReason, .inode = key, .is_open = true};
-    if (doubted_.contains(key)) entry.is_disputed = true, entry.reason = as_last_copy(kTouchedSourceReason);
+    if (untrusted_.contains(key)) entry.is_disputed = true, entry.reason = as_last_copy(kOutOfBandSourceReason);
   }
   if (entry.content == Content::kWhole || is_bookkeeping(entry.path)) return {};
   return conclude(entry, copy_range(entry, file, begin, end)).map([](bool) {});
 }
 
-Result<void> Salvage::copy_range(QuarantineEntry& entry, const LinkedInode& file, uint64_t begin, uint64_t end) {
+Result<void> QuarantineWriter::copy_range(QuarantineEntry& entry, const LinkedInode& file, uint64_t begin,
+                                          uint64_t end) {
   const uint64_t size = file.state.stat.size;
   const bool is_whole = size <= kKeptWholeBytesMax;
   // Whole pages, because what is kept already is told by the holes of the copy.
@@ -312,7 +316,7 @@ Result<void> Salvage::copy_range(QuarantineEntry& entry, const LinkedInode& file
   if (!ranges || ranges->empty()) return ranges.map([](const auto&) {});
   uint64_t bytes = 0;
   for (const auto& [from, to] : *ranges) bytes += to - from;
-  if (auto room = claim_room(entry, bytes); !room) return room;
+  if (auto room = claim_space(entry, bytes); !room) return room;
   if (!has_copy) {
     if (auto saved = quarantine_.save(entry); !saved) return saved;
     copy.reset(::openat(folder->get(), entry.id.c_str(), kFlags | O_TRUNC, 0600));
@@ -328,16 +332,16 @@ Result<void> Salvage::copy_range(QuarantineEntry& entry, const LinkedInode& file
   return quarantine_.save(entry);
 }
 
-Result<void> Salvage::claim_room(const QuarantineEntry& entry, uint64_t bytes) const {
-  return quarantine_.has_room(entry.is_disputed, {entry.id.empty() ? 1U : 0U, bytes}, entry.bytes) ? Result<void>()
-                                                                                                   : fail(EDQUOT);
+Result<void> QuarantineWriter::claim_space(const QuarantineEntry& entry, uint64_t bytes) const {
+  return quarantine_.has_space(entry.is_disputed, {entry.id.empty() ? 1U : 0U, bytes}, entry.bytes) ? Result<void>()
+                                                                                                    : fail(EDQUOT);
 }
 
 // Returns whether the copy is kept.
-Result<bool> Salvage::conclude(const QuarantineEntry& entry, const Result<void>& kept) {
-  const bool lacks_room = !kept && store::is_full(kept.error());
-  if (entry.is_disputed) left_without_room_ = lacks_room ? std::optional(entry.path) : std::nullopt;
-  if (lacks_room && !entry.is_disputed) return quarantine_.note_dropped(entry.path), false;
+Result<bool> QuarantineWriter::conclude(const QuarantineEntry& entry, const Result<void>& kept) {
+  const bool lacks_space = !kept && store::is_full(kept.error());
+  if (entry.is_disputed) path_without_space_ = lacks_space ? std::optional(entry.path) : std::nullopt;
+  if (lacks_space && !entry.is_disputed) return quarantine_.note_dropped(entry.path), false;
   return kept.map([] { return true; });
 }
 

@@ -1,4 +1,4 @@
-#include "brick/replica/role/pace.h"
+#include "brick/replica/role/lag_tracker.h"
 
 #include <algorithm>
 
@@ -18,12 +18,13 @@ constexpr int64_t kOneChangeMaxMs = 3'000;
 
 }  // namespace
 
-void Pace::advance(int64_t now_ms) {
+void LagTracker::advance(int64_t now_ms) {
   elapsed_ms_ = std::min(now_ms - std::exchange(sampled_ms_, now_ms), kSampleMaxMs);
   saturated_ms_ = load_.is_saturated && load_.works ? saturated_ms_ + elapsed_ms_ : 0;
 }
 
-void Pace::sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent, const Transit& transit) {
+void LagTracker::sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent,
+                                  const Transit& transit) {
   advance(now_ms);
   const Report& report = follower.report;
   if (!follower.is_streaming || report.applied >= record_.index) record_ = {sent, now_ms};
@@ -46,42 +47,44 @@ void Pace::sample_secondary(int64_t now_ms, const FollowerState& follower, uint6
   choked_ms_ = std::max<int64_t>(choked_ms_ + (is_choked ? elapsed_ms_ : -elapsed_ms_), 0);
 }
 
-void Pace::sample_primary(int64_t now_ms, int64_t change_wait_ms, int64_t sync_wait_ms) {
+void LagTracker::sample_primary(int64_t now_ms, int64_t change_wait_ms, int64_t sync_wait_ms) {
   advance(now_ms);
   queues_[kChanges] = {change_wait_ms != 0, change_wait_ms >= kLateMs && change_wait_ms < kOneChangeMaxMs,
                        change_wait_ms, queues_[kChanges].debt_ms};
   queues_[kSyncs] = {sync_wait_ms != 0, sync_wait_ms >= kLateMs, sync_wait_ms, queues_[kSyncs].debt_ms};
 }
 
-Slowness Pace::judge(std::span<const Pace* const> others, int64_t patience_ms) {
-  choked_ms_ = std::min(choked_ms_, patience_ms);
-  bool is_slow = choked_ms_ == patience_ms && std::ranges::none_of(others, &Pace::has_choked_link);
+Slowness LagTracker::detect_slowness(std::span<const LagTracker* const> others, int64_t threshold_ms) {
+  choked_ms_ = std::min(choked_ms_, threshold_ms);
+  bool is_slow = choked_ms_ == threshold_ms && std::ranges::none_of(others, &LagTracker::has_choked_link);
   for (const Kind kind : {kChanges, kSyncs}) {
     Queue& queue = queues_[kind];
-    const auto is_busy = [kind](const Pace* other) {
+    const auto is_busy = [kind](const LagTracker* other) {
       return other->queues_[kind].is_busy || other->saturated_ms_ != 0;
     };
     if (std::ranges::any_of(others, is_busy)) queue.debt_ms -= kOthersBusyWeight * elapsed_ms_;
     else if (queue.is_late) queue.debt_ms += load_.reads ? 0 : elapsed_ms_ / (load_.works ? kWorkingDivisor : 1);
     else if (!queue.is_busy) queue.debt_ms -= std::clamp(queue.debt_ms, -elapsed_ms_, elapsed_ms_ / kIdleDivisor);
     // While its disk works through a long backlog, it keeps what the others have needed for theirs.
-    const int64_t credit_max_ms = std::max(patience_ms / 2, kOthersBusyWeight * saturated_ms_);
-    queue.debt_ms = std::clamp(queue.debt_ms, -credit_max_ms, patience_ms);
-    is_slow |= queue.is_late && queue.debt_ms == patience_ms;
+    const int64_t credit_max_ms = std::max(threshold_ms / 2, kOthersBusyWeight * saturated_ms_);
+    queue.debt_ms = std::clamp(queue.debt_ms, -credit_max_ms, threshold_ms);
+    is_slow |= queue.is_late && queue.debt_ms == threshold_ms;
   }
   // Of two replicas nobody can say which one the link belongs to, or which one is as it should be.
   if (!is_slow || others.size() < 2) return Slowness::kNone;
   return has_choked_link() ? Slowness::kLink : Slowness::kDisk;
 }
 
-bool Pace::judge_uplink(std::span<const Pace* const> secondaries, bool is_in_doubt, uint64_t client_bytes,
-                        int64_t patience_ms) {
-  doubt_.ms += elapsed_ms_;
-  doubt_.client_bytes += client_bytes;
-  for (const Pace* secondary : secondaries) doubt_.stream_bytes += secondary->delivered_bytes_ / secondaries.size();
-  if (is_in_doubt && doubt_.ms < patience_ms) return false;
-  const Doubt doubt = std::exchange(doubt_, {});
-  return is_in_doubt && std::cmp_less(std::max(doubt.stream_bytes, doubt.client_bytes), kSlowLinkBytesPerMs * doubt.ms);
+bool LagTracker::detect_slow_uplink(std::span<const LagTracker* const> secondaries, bool seems_slow,
+                                    uint64_t client_bytes, int64_t threshold_ms) {
+  slow_period_.ms += elapsed_ms_;
+  slow_period_.client_bytes += client_bytes;
+  for (const LagTracker* secondary : secondaries)
+    slow_period_.stream_bytes += secondary->delivered_bytes_ / secondaries.size();
+  if (seems_slow && slow_period_.ms < threshold_ms) return false;
+  const SlowPeriod period = std::exchange(slow_period_, {});
+  return seems_slow &&
+         std::cmp_less(std::max(period.stream_bytes, period.client_bytes), kSlowLinkBytesPerMs * period.ms);
 }
 
 }  // namespace voldfs::replica

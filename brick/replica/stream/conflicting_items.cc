@@ -1,11 +1,11 @@
-#include "brick/replica/stream/disputed_items.h"
+#include "brick/replica/stream/conflicting_items.h"
 
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/update_codec.h"
 
 namespace voldfs::replica {
 
-std::vector<Item> disputed_items(const RecordView& record) {
+std::vector<Item> conflicting_items(const RecordView& record) {
   if (!record.items.empty()) {
     std::vector<Item> items = decode_items(record.items).value_or(std::vector<Item>());
     if (const auto source = copied_range(record.body)) items.push_back(source->item());

@@ -9,27 +9,27 @@
 #include <span>
 #include <string>
 
-#include "brick/replica/heal/explanations.h"
+#include "brick/replica/heal/logged_changes.h"
 #include "brick/replica/heal/quarantine.h"
 #include "brick/replica/heal/tree_reading.h"
 
 namespace voldfs::replica {
 
 inline constexpr const char* kUnreadableReason = "The disk cannot read this copy, or has lost it.";
-inline constexpr const char* kTouchedReason =
+inline constexpr const char* kOutOfBandReason =
     "Another program has changed this copy in the brick's directory. Change files only through a mount.";
 inline constexpr const char* kNeedsFsckReason =
     "The kernel has found damaged metadata. Stop this replica, and run fsck on its disk.";
 
 // Notes that this replica's copy of the items is taken for damaged. The next heal keeps what it replaces of them.
 // Syncs. An error is logged, because the heal is needed all the same.
-void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason);
+void mark_damaged(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason);
 // Marks the item's inode as damaged, unless it is already. An error is logged.
 void mark_unreadable(const Tree& tree, Quarantine& quarantine, const Item& item);
 
 // The name that a heal has taken from an inode, and what is known of the cause.
 struct LostName {
-  enum class Cause : uint8_t { kUpdate, kUnknown, kDispute };
+  enum class Cause : uint8_t { kUpdate, kUnknown, kDamage };
 
   std::string path{};
   Cause cause = Cause::kUnknown;
@@ -40,24 +40,24 @@ struct LostName {
 
 // Decides what one heal must not destroy, and puts that into the quarantine. Without room for a disputed copy a call
 // fails with EDQUOT or ENOSPC, and the copy stays. Any other copy is then given up. One thread.
-class Salvage {
+class QuarantineWriter {
  public:
   // Renames the inode to a name in a directory.
   using Move = std::function<Result<void>(int dir, const char* name)>;
 
-  Salvage(Tree& tree, Quarantine& quarantine, size_t work_max)
-      : tree_(tree), quarantine_(quarantine), explanations_(work_max) {}
-  ~Salvage();
-  Salvage(const Salvage&) = delete;
-  Salvage& operator=(const Salvage&) = delete;
+  QuarantineWriter(Tree& tree, Quarantine& quarantine, size_t work_max)
+      : tree_(tree), quarantine_(quarantine), logged_changes_(work_max) {}
+  ~QuarantineWriter();
+  QuarantineWriter(const QuarantineWriter&) = delete;
+  QuarantineWriter& operator=(const QuarantineWriter&) = delete;
 
   Result<void> open();
   Quarantine& quarantine() const { return quarantine_; }
-  void explain(const Region& region) { explanations_.add(region); }
-  bool is_explained(const InodeKey& dir, const char* name) const { return explanations_.has_name(dir, name); }
+  void add_logged_change(const Region& region) { logged_changes_.add(region); }
+  bool is_logged_change(const InodeKey& dir, const char* name) const { return logged_changes_.has_name(dir, name); }
   // Another program has touched the primary's copy, so whatever that replaces here is kept as disputed.
-  void doubt(const InodeKey& key);
-  bool doubts_a_directory() const { return doubts_a_directory_; }
+  void distrust_source(const InodeKey& key);
+  bool has_untrusted_directory() const { return has_untrusted_directory_; }
   // Closes the disputes, but for ties and the inodes of the next two calls.
   Result<void> finish();
   // The primary cannot give the inode. With `outdated_path` this copy may lack changes, and is withheld.
@@ -65,13 +65,14 @@ class Salvage {
   // The kernel refuses to repair the inode here.
   Result<void> leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark, bool is_mounted_on = false);
   // The path of the last disputed copy, if that has found no room.
-  const std::optional<std::string>& left_without_room() const { return left_without_room_; }
+  const std::optional<std::string>& path_without_space() const { return path_without_space_; }
 
   // For the entry `name` of a directory, which leads to `key`. `of_dir`: that directory has lost its own name.
-  LostName judge(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key, const LostName* of_dir) const;
+  LostName classify_lost_name(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key,
+                              const LostName* of_dir) const;
   // For an inode that an earlier heal has staged.
-  LostName recall(const InodeKey& key) const;
-  // Before an inode is staged: lets recall() find a dispute, also after a restart.
+  LostName find_lost_name(const InodeKey& key) const;
+  // Before an inode is staged: lets find_lost_name() find a dispute, also after a restart.
   Result<void> before_staging(const LostName& lost, const InodeKey& key);
   // The inode has a name again, or was a directory and is gone.
   Result<void> withdraw(const InodeKey& key);
@@ -91,18 +92,18 @@ class Salvage {
   Result<void> keep_range(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end);
   Result<void> copy_range(QuarantineEntry& entry, const LinkedInode& file, uint64_t begin, uint64_t end);
   Result<void> move_inode(QuarantineEntry& entry, int inode, const Move& move);
-  Result<void> claim_room(const QuarantineEntry& entry, uint64_t bytes) const;
+  Result<void> claim_space(const QuarantineEntry& entry, uint64_t bytes) const;
   Result<bool> conclude(const QuarantineEntry& entry, const Result<void>& kept);
 
   Tree& tree_;
   Quarantine& quarantine_;
-  Explanations explanations_;
-  RangeSet<InodeKey> doubted_;  // beyond kLostInodesMax ranges, they are widened
-  bool doubts_a_directory_ = false;
+  LoggedChanges logged_changes_;
+  RangeSet<InodeKey> untrusted_;  // beyond kLostInodesMax ranges, they are widened
+  bool has_untrusted_directory_ = false;
   std::set<InodeKey> mapped_;    // files of the brick's own, which differ without any record
   std::set<InodeKey> compared_;  // entirely, because they were marked when the heal began
   std::set<InodeKey> skipped_;   // those with an open entry
-  std::optional<std::string> left_without_room_;
+  std::optional<std::string> path_without_space_;
 };
 
 }  // namespace voldfs::replica

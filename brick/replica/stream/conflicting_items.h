@@ -8,6 +8,6 @@
 namespace voldfs::replica {
 
 // What a copy gives up if it loses a dispute over `record`: the record's items, or the file whose size it only checks.
-std::vector<Item> disputed_items(const RecordView& record);
+std::vector<Item> conflicting_items(const RecordView& record);
 
 }  // namespace voldfs::replica

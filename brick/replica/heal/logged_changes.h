@@ -15,9 +15,9 @@ namespace voldfs::replica {
 
 // The names and bytes that the primary's log has exact records of. Their loss in a heal is the work of an update.
 // When it is full, further records explain nothing. One thread.
-class Explanations {
+class LoggedChanges {
  public:
-  explicit Explanations(size_t size_max) : size_max_(size_max) {}
+  explicit LoggedChanges(size_t size_max) : size_max_(size_max) {}
 
   // A record of attributes explains no loss, nor does what a crash has left: a range of keys, or whole dirty regions of
   // data.

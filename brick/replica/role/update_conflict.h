@@ -20,14 +20,14 @@ struct Refusal {
 };
 
 // A secondary that is in sync.
-struct Juror {
+struct ConflictVote {
   Id voter;
   std::optional<Refusal> refusal{};
   uint64_t applied = 0;   // index
   bool abstains = false;  // it has failed, or needs a heal for another reason
 };
 
-struct Verdict {
+struct ConflictOutcome {
   enum class Loser : uint8_t { kUndecided, kRefusers, kPrimary };
 
   Loser loser = Loser::kUndecided;
@@ -36,6 +36,6 @@ struct Verdict {
 };
 
 // Nothing: nobody has refused.
-std::optional<Verdict> judge_dispute(std::span<const Juror> jurors);
+std::optional<ConflictOutcome> resolve_conflict(std::span<const ConflictVote> votes);
 
 }  // namespace voldfs::replica

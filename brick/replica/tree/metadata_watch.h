@@ -11,13 +11,13 @@ namespace voldfs::replica {
 
 // Notices that another program has removed or replaced a running replica's own files. The open ones would go on
 // working, and a missing part of the index would say that clients have removed its inodes. Any thread.
-class ErasureWatch {
+class MetadataWatch {
  public:
   // Both outlive it.
-  ErasureWatch(int root, KeyTable& index);
+  MetadataWatch(int root, KeyTable& index);
 
   // Looks at the disk. Once true, both stay true.
-  bool finds_erased();
+  bool check_erased();
   bool is_erased() const { return is_erased_.load(); }
 
  private:

@@ -1,4 +1,4 @@
-#include "brick/replica/tree/erasure_watch.h"
+#include "brick/replica/tree/metadata_watch.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -7,14 +7,14 @@
 
 namespace voldfs::replica {
 
-ErasureWatch::ErasureWatch(int root, KeyTable& index) : root_(root), index_(index) {
+MetadataWatch::MetadataWatch(int root, KeyTable& index) : root_(root), index_(index) {
   for (const char* path : {".voldfs/lock", ".voldfs/replica/journal", ".voldfs/replica/inodes/salt"})
     if (unique_fd fd{::openat(root, path, O_PATH | O_NOFOLLOW | O_CLOEXEC)}) files_.emplace_back(path, std::move(fd));
   has_index_shrunk();
 }
 
 // Any other error is the concern of disk_health().
-bool ErasureWatch::finds_erased() {
+bool MetadataWatch::check_erased() {
   const auto is_gone = [this](const std::pair<const char*, unique_fd>& file) {
     struct stat named {};
     struct stat held {};
@@ -25,7 +25,7 @@ bool ErasureWatch::finds_erased() {
   return is_erased();
 }
 
-bool ErasureWatch::has_index_shrunk() {
+bool MetadataWatch::has_index_shrunk() {
   const uint64_t before = records_.load();
   const auto tables = index_.list_tables();
   if (!tables) return tables.error().code == ENOENT;

@@ -1,4 +1,4 @@
-#include "brick/replica/verify/panel.h"
+#include "brick/replica/verify/comparison_group.h"
 
 #include <algorithm>
 #include <system_error>
@@ -8,7 +8,7 @@
 
 namespace voldfs::replica {
 
-Panel::Panel(const ExaminedCopy& own, const Id& self, std::vector<std::shared_ptr<Link>> links)
+ComparisonGroup::ComparisonGroup(const ComparedCopy& own, const Id& self, std::vector<std::shared_ptr<Link>> links)
     : own_(own, kLinkFeatures),
       own_sweeps_(own.sweeps),
       own_changes_(own.changes),
@@ -21,41 +21,42 @@ Panel::Panel(const ExaminedCopy& own, const Id& self, std::vector<std::shared_pt
 }
 
 // This only spares the other ends a warning.
-Panel::~Panel() {
+ComparisonGroup::~ComparisonGroup() {
   for (HealChannel& channel : channels_)
     if (channel.failure().empty() && channel.send(HealMessage::kFinish, {})) static_cast<void>(channel.receive_reply());
 }
 
-bool Panel::knows(size_t replica, uint64_t link_feature) const {
+bool ComparisonGroup::knows(size_t replica, uint64_t link_feature) const {
   return replica == 0 || (links_[replica - 1]->features() & link_feature);
 }
 
-bool Panel::do_all_know(uint64_t link_feature) const {
+bool ComparisonGroup::do_all_know(uint64_t link_feature) const {
   return std::ranges::all_of(links_, [&](const auto& link) { return (link->features() & link_feature) != 0; });
 }
 
-std::string Panel::explain_failure(Error error) const {
+std::string ComparisonGroup::explain_failure(Error error) const {
   for (const HealChannel& channel : channels_)
     if (!channel.failure().empty()) return channel.failure();
   return "The verification cannot go on: " + std::generic_category().message(error.code) + ".";
 }
 
 // Nothing: it is not asked.
-std::optional<HealMessage> Panel::as_known_to(size_t replica, HealMessage type) const {
+std::optional<HealMessage> ComparisonGroup::as_known_to(size_t replica, HealMessage type) const {
   if (type == HealMessage::kProbes) return type;
   if (type == HealMessage::kPacedProbes) return knows(replica, kLinkPasses) ? type : HealMessage::kProbes;
-  const uint64_t feature = type >= HealMessage::kPasses  ? kLinkPasses
-                           : type == HealMessage::kVouch ? kLinkDoubts
-                                                         : kLinkDisputes;
+  const uint64_t feature = type >= HealMessage::kPasses         ? kLinkPasses
+                           : type == HealMessage::kMarkVerified ? kLinkOutOfBand
+                                                                : kLinkRepair;
   return knows(replica, feature) ? std::optional(type) : std::nullopt;
 }
 
 // A walk that is to end finishes its request without rests.
-void Panel::rest() {
+void ComparisonGroup::rest() {
   if (pacing_.job != nullptr && !pacing_.job->pace(pacing_.goes_on)) pacing_ = {};
 }
 
-Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Take& take, size_t first, size_t limit) {
+Result<void> ComparisonGroup::ask(HealMessage type, const VarintWriter& request, const Take& take, size_t first,
+                                  size_t limit) {
   std::vector<size_t> asked;
   for (size_t replica = first; replica < std::min(limit, voters_.size()); ++replica) {
     const std::optional<HealMessage> known = as_known_to(replica, type);
@@ -74,26 +75,26 @@ Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Tak
     if (!reader.is_complete()) return fail(EPROTO);
   }
   // The wait for the secondaries includes their own rests.
-  if (pacing_.job != nullptr && has_passes()) pacing_.job->resume();
+  if (pacing_.job != nullptr && supports_passes()) pacing_.job->resume();
   return {};
 }
 
-Reading Panel::take_reading(size_t replica, VarintReader& reply) const {
-  Reading reading{reply.number(), knows(replica, kLinkDisputes) ? reply.number() : 0};
-  if (knows(replica, kLinkDoubts)) {
-    if (const uint64_t digest = reply.number(); do_all_know(kLinkDoubts)) reading.digest = digest;
+Reading ComparisonGroup::take_reading(size_t replica, VarintReader& reply) const {
+  Reading reading{reply.number(), knows(replica, kLinkRepair) ? reply.number() : 0};
+  if (knows(replica, kLinkOutOfBand)) {
+    if (const uint64_t digest = reply.number(); do_all_know(kLinkOutOfBand)) reading.digest = digest;
     reading.core = reply.number();
-    reading.doubt = static_cast<Doubt>(reply.number(static_cast<uint64_t>(Doubt::kAll)));
+    reading.unverified = static_cast<UnverifiedLevel>(reply.number(static_cast<uint64_t>(UnverifiedLevel::kAll)));
     reading.error = static_cast<int>(reply.number(INT32_MAX));
   }
   if (auto bytes = knows(replica, kLinkMtimes) ? reply.blob() : std::span<const std::byte>(); !bytes.empty()) {
     if (!encoding::take(bytes, reading.mtime.emplace()) || !reading.mtime->is_valid()) reply.reject();
   }
-  if (!has_disputes()) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
+  if (!supports_repair()) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
   return reading;
 }
 
-Result<std::vector<std::vector<Reading>>> Panel::read(std::span<const Probe> probes, size_t first) {
+Result<std::vector<std::vector<Reading>>> ComparisonGroup::read(std::span<const Probe> probes, size_t first) {
   std::vector<std::vector<Reading>> all(probes.size());
   const auto take = [&](size_t replica, VarintReader& reply) {
     for (std::vector<Reading>& readings : all) readings.push_back(take_reading(replica, reply));
@@ -102,7 +103,7 @@ Result<std::vector<std::vector<Reading>>> Panel::read(std::span<const Probe> pro
   return ask(type, encode_probes(probes), take, first).map([&] { return std::move(all); });
 }
 
-Result<std::vector<Panel::Listing>> Panel::read_names(const Probe& probe) {
+Result<std::vector<ComparisonGroup::Listing>> ComparisonGroup::read_names(const Probe& probe) {
   std::vector<Listing> all;
   const auto take = [&](size_t replica, VarintReader& reply) {
     Listing& listing = all.emplace_back(Listing{take_reading(replica, reply), {}});
@@ -112,7 +113,7 @@ Result<std::vector<Panel::Listing>> Panel::read_names(const Probe& probe) {
   return ask(type, encode_probes({&probe, 1}), take).map([&] { return std::move(all); });
 }
 
-Result<uint64_t> Panel::share(const Passes& passes) {
+Result<uint64_t> ComparisonGroup::exchange_passes(const Passes& passes) {
   uint64_t owed = 0;
   const auto take = [&](size_t, VarintReader& reply) {
     std::span<const std::byte> bytes = reply.blob();
@@ -125,51 +126,51 @@ Result<uint64_t> Panel::share(const Passes& passes) {
   });
 }
 
-Result<Panel::Survey> Panel::survey() {
+Result<ComparisonGroup::Survey> ComparisonGroup::survey() {
   Survey survey;
   const auto take = [&](size_t replica, VarintReader& reply) {
     const SweepSchedule::Due due{static_cast<Depth>(reply.number(static_cast<uint64_t>(Depth::kAll))), reply.key()};
     if (due.from != kEndOfKeys)
       survey.due = {std::max(survey.due.depth, due.depth), std::min(survey.due.from, due.from)};
-    if (reply.number(1) == 0 && due.from == kEndOfKeys) survey.sound.push_back(voters_[replica]);
+    if (reply.number(1) == 0 && due.from == kEndOfKeys) survey.intact.push_back(voters_[replica]);
     while (reply.has_more()) survey.marked.insert(reply.key());
   };
   return ask(HealMessage::kSurvey, {}, take).map([&] { return std::move(survey); });
 }
 
-Result<void> Panel::weigh(std::span<Difference> differences) {
+Result<void> ComparisonGroup::collect_evidence(std::span<Difference> differences) {
   if (differences.empty()) return {};
   VarintWriter request;
   for (const Difference& difference : differences) request.key(difference.inode);
-  return ask(HealMessage::kWeigh, request, [&](size_t replica, VarintReader& reply) {
+  return ask(HealMessage::kCollectEvidence, request, [&](size_t replica, VarintReader& reply) {
     for (Difference& difference : differences) {
       difference.evidence[replica] = {
-          static_cast<Standing>(reply.number(static_cast<uint64_t>(Standing::kConfirmed))), reply.number(),
+          static_cast<DigestCheck>(reply.number(static_cast<uint64_t>(DigestCheck::kMatch))), reply.number(),
           static_cast<Mark>(reply.number(static_cast<uint64_t>(Mark::kWithheld))), reply.number(1) == 1, reply.text()};
     }
   });
 }
 
-Result<void> Panel::confirm(std::span<const Digests> matched) {
+Result<void> ComparisonGroup::confirm(std::span<const Digests> matched) {
   VarintWriter request;
   for (const Digests& each : matched) request.key(each.inode).number(each.attributes).number(each.content);
   return matched.empty() ? Result<void>() : ask(HealMessage::kConfirm, request);
 }
 
-Result<void> Panel::vouch(std::span<const InodeKey> keys) {
+Result<void> ComparisonGroup::mark_verified(std::span<const InodeKey> keys) {
   VarintWriter request;
   for (const InodeKey& key : keys) request.key(key);
-  return keys.empty() ? Result<void>() : ask(HealMessage::kVouch, request);
+  return keys.empty() ? Result<void>() : ask(HealMessage::kMarkVerified, request);
 }
 
-Result<void> Panel::mark(size_t replica, std::span<const QuarantineEntry> entries) {
+Result<void> ComparisonGroup::mark(size_t replica, std::span<const QuarantineEntry> entries) {
   VarintWriter request;
   for (const QuarantineEntry& entry : entries)
     request.text(entry.path).text(entry.reason.text).key(entry.inode).number(static_cast<uint64_t>(entry.mark));
   return entries.empty() ? Result<void>() : ask(HealMessage::kMark, request, {}, replica, replica + 1);
 }
 
-Result<void> Panel::note_swept(Depth depth, const InodeKey& from, const InodeKey& limit) {
+Result<void> ComparisonGroup::note_swept(Depth depth, const InodeKey& from, const InodeKey& limit) {
   return ask(HealMessage::kSwept, VarintWriter().number(static_cast<uint64_t>(depth)).key(from).key(limit));
 }
 

@@ -15,7 +15,7 @@ using status::Slowness;
 // How one replica keeps up, from a sample about every 100 ms (docs/design/replication.md, "Slow replicas"). All
 // replicas of a set have the same work, so one that is busy while the others are idle is the slower one. No I/O; one
 // thread.
-class Pace {
+class LagTracker {
  public:
   // `sent`: the index of the last record that the secondary is to have.
   void sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent, const Transit& transit);
@@ -25,11 +25,11 @@ class Pace {
   void sample_disk(const DiskLoad& load) { load_ = load; }
 
   // Call these once after each sample of all. `others`: the other replicas in sync.
-  Slowness judge(std::span<const Pace* const> others, int64_t patience_ms);
-  // Whether the primary's link is slow, and not merely full. `is_in_doubt`: by the probes to all secondaries.
+  Slowness detect_slowness(std::span<const LagTracker* const> others, int64_t threshold_ms);
+  // Whether the primary's link is slow, and not merely full. `seems_slow`: by the probes to all secondaries.
   // `client_bytes`: since the sample before.
-  bool judge_uplink(std::span<const Pace* const> secondaries, bool is_in_doubt, uint64_t client_bytes,
-                    int64_t patience_ms);
+  bool detect_slow_uplink(std::span<const LagTracker* const> secondaries, bool seems_slow, uint64_t client_bytes,
+                          int64_t threshold_ms);
 
   int64_t wait_ms() const { return std::max(queues_[kChanges].wait_ms, queues_[kSyncs].wait_ms); }
   bool is_late() const { return wait_ms() >= kLateMs || has_choked_link(); }
@@ -55,7 +55,7 @@ class Pace {
     int64_t since_ms = 0;
   };
   // For how long the primary's link has been in doubt, and what it has carried meanwhile.
-  struct Doubt {
+  struct SlowPeriod {
     int64_t ms = 0;
     uint64_t stream_bytes = 0, client_bytes = 0;
   };
@@ -70,7 +70,7 @@ class Pace {
   Transit transit_;
   uint64_t delivered_bytes_ = 0;  // since the sample before
   int64_t choked_ms_ = 0;
-  Doubt doubt_;
+  SlowPeriod slow_period_;
 };
 
 }  // namespace voldfs::replica
