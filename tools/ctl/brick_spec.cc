@@ -40,21 +40,21 @@ std::string take_host(std::string_view& text) {
 Explained<BrickSpec> parse_brick_spec(std::string_view text) {
   const std::string whole(text);
   const auto refuse = [&](const char* why) {
-    return explain("\"" + whole + "\" " + why + ": a brick is HOST:/PATH or HOST:/PATH:PORT.");
+    return explain("\"" + whole + "\" " + why + ". Specify a brick as HOST:/PATH or HOST:/PATH:PORT.");
   };
   BrickSpec spec;
   spec.host = take_host(text);
-  if (spec.host.empty()) return refuse("names no host");
+  if (spec.host.empty()) return refuse("has no host name");
   const size_t colon = text.rfind(':');
   if (colon != std::string_view::npos && is_number(text.substr(colon + 1))) {
     const auto port = parse_port(text.substr(colon + 1));
-    if (!port) return refuse("has a port that is none");
+    if (!port) return refuse("has an invalid port");
     spec.port = *port;
     text = text.substr(0, colon);
   }
-  if (text.empty() || text[0] != '/') return refuse("has no absolute path");
+  if (text.empty() || text[0] != '/') return refuse("does not have an absolute path");
   const auto below = std::filesystem::path(text).lexically_normal().relative_path();
-  if (below.empty()) return refuse("would make all of its host a brick");
+  if (below.empty()) return refuse("is the root directory, which cannot be a brick");
   spec.path = '/' + (below.has_filename() ? below : below.parent_path()).string();
   return spec;
 }

@@ -38,8 +38,8 @@ Explained<BrickConf> find_conf(const std::string& conf_dir, const std::string& w
     const bool has_path = absolute_path(conf.path()) == absolute_path(which) || fs::equivalent(conf.path(), which, missing);
     if (has_id || (has_path && !which.empty())) return conf;
   }
-  return explain("No brick " + which + " is known on this machine: the files in " + conf_dir +
-                 "/bricks tell which are." + troubles);
+  return explain("There is no brick " + which + " on this server. The files in " + conf_dir +
+                 "/bricks describe its bricks." + troubles);
 }
 
 // Whether the brick answers. Its directory's lock tells less: who holds it may be a brick that is still starting, and
@@ -90,8 +90,8 @@ Explained<bool> await_holder(const BrickConf& conf) {
     const auto holder = process_of_brick(conf.path());
     if (!holder) return false;
     if (boottime_ms() >= deadline)
-      return explain("The process " + std::to_string(*holder) + " has the brick " + conf.path() +
-                     ", and does not answer; see " + log_of(conf) + ".");
+      return explain("Process " + std::to_string(*holder) + " has locked the brick " + conf.path() +
+                     ", but does not respond; see " + log_of(conf) + ".");
     std::this_thread::sleep_for(kLookDelay);
   }
   return true;
@@ -122,15 +122,15 @@ Explained<Report> start_brick(const std::string& conf_dir, const std::string& wh
   const nlohmann::json json = {{"brick", conf->id}, {"path", conf->path()}};
   const auto served = await_holder(*conf);
   if (!served) return explain(served.error());
-  if (*served) return Report{"The brick " + conf->path() + " is served already.\n", json};
+  if (*served) return Report{"The brick " + conf->path() + " is already running.\n", json};
   // The default place is the one that the units read. As sd_booted(3) looks for systemd, whose library would be a fifth
   // of the time that voldctl takes to start.
   const bool unit = ::access("/run/systemd/system", F_OK) == 0 && conf_dir == "/etc/voldfs";
   const pid_t child = unit ? spawn({"systemctl", "start", "voldbrick@" + conf->id + ".service"}, "/dev/null")
                            : spawn({voldbrick(), "--flagfile=" + conf->file}, conf->flag("log_file"));
-  if (child < 0) return explain(std::string("No process for the brick: ") + std::strerror(errno) + ".");
+  if (child < 0) return explain(std::string("Cannot start the brick process: ") + std::strerror(errno) + ".");
   if (const auto started = await_served(*conf, child); !started) return explain(started.error());
-  return Report{"The brick " + conf->path() + " is being served.\n", json};
+  return Report{"The brick " + conf->path() + " has started.\n", json};
 }
 
 }  // namespace voldfs::ctl

@@ -119,26 +119,27 @@ Explained<void> check_unserved(const std::string& brick) {
       if (::stat(each->path().c_str(), &st) != 0 || st.st_dev != own.st_dev || st.st_ino != own.st_ino) continue;
       std::string name;
       std::getline(std::ifstream(process.path() / "comm"), name);
-      return explain("it is in use, by process " + pid + " (" + name +
-                     "). Stop its volume first: gluster volume stop VOLUME.");
+      return explain("it is in use by process " + pid + " (" + name +
+                     "). Stop its volume first with `gluster volume stop VOLUME`.");
     }
   }
   return error ? failed("/proc", error.value()) : Explained<void>();
 }
 
 Explained<void> check_place(const std::string& brick) {
-  if (::geteuid() != 0) return explain("only root sees what GlusterFS has left there.");
+  if (::geteuid() != 0) return explain("only root can read the GlusterFS metadata. Run voldctl as root.");
   struct stat st {};
   if (::stat(brick.c_str(), &st) != 0) return failed(brick, errno);
   if (!S_ISDIR(st.st_mode)) return explain("it is not a directory.");
-  if (::lstat((brick + "/.voldfs").c_str(), &st) == 0) return explain("it is a brick of voldfs.");
+  if (::lstat((brick + "/.voldfs").c_str(), &st) == 0) return explain("it is already a voldfs brick.");
   if (::lstat((brick + "/.shard").c_str(), &st) == 0) {
     return explain(
-        "its volume has large files in pieces (.shard). Copy the files through a mount of GlusterFS instead.");
+        "its volume uses sharding (.shard), so large files are stored in pieces. Copy the files through a GlusterFS "
+        "mount instead.");
   }
   for (fs::path above = fs::path(brick).parent_path(); above.has_relative_path(); above = above.parent_path()) {
     if (::lstat((above / ".glusterfs").c_str(), &st) == 0)
-      return explain("it lies in the GlusterFS brick " + above.string() + ": name that one.");
+      return explain("it is inside the GlusterFS brick " + above.string() + ". Specify that directory instead.");
   }
   return check_unserved(brick);
 }
@@ -159,9 +160,8 @@ Explained<void> look_at(const fs::path& path, GlusterfsRemains& remains) {
   if (!names) return explain(names.error());
   const auto other = std::ranges::find_if(*names, [](const auto& name) { return begins_with_any(name, kOfOthers); });
   if (other != names->end()) {
-    return explain(
-        "its volume is (or was) a dispersed or sharded one, whose bricks do not have whole files (" +
-        *other + " on " + path.string() + "). Copy the files through a mount of GlusterFS instead.");
+    return explain("its volume is or was dispersed or sharded, so its bricks do not contain whole files (" + *other +
+                   " on " + path.string() + "). Copy the files through a GlusterFS mount instead.");
   }
   const auto shown = shown_mtime(path);
   if (!shown) return explain(shown.error());
@@ -182,8 +182,9 @@ Explained<void> look_at(const fs::path& path, GlusterfsRemains& remains) {
   if (leads_elsewhere(path, st) && st.st_size == 0) {
     ++remains.links;
   } else if (std::ranges::find(*names, kLinkTo) != names->end()) {
-    return explain("a rebalance was moving " + path.string() +
-                   " and has not ended. Let one come to its end: gluster volume rebalance VOLUME start.");
+    return explain(
+        "a rebalance was moving " + path.string() +
+        " and did not finish. Run `gluster volume rebalance VOLUME start`, and wait until it has completed.");
   } else if (std::ranges::any_of(*names, [](const auto& name) { return begins_with_any(name, kOwn); })) {
     ++remains.attributed;
   }
@@ -294,7 +295,9 @@ Explained<GlusterfsRemains> find_glusterfs(const std::string& brick, std::atomic
   auto looked = for_each_name(brick, seen, [&](const fs::path& path) { return look_at(path, remains); });
   // Nothing else on an arbiter's disk tells what it is.
   if (looked && remains.is_replica && remains.files != 0 && remains.files == remains.empty_files)
-    return explain("all of its files are empty, as on an arbiter. Name a brick of its set that has the data.");
+    return explain(
+        "all of its files are empty, as on an arbiter. Specify a brick of the same replica set that "
+        "contains the data.");
   if (looked && (remains.has_store || remains.links + remains.attributed > 0)) looked = check_fit_for_brick(brick);
   return looked ? Explained<GlusterfsRemains>(remains) : explain(looked.error());
 }

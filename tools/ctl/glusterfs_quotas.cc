@@ -34,8 +34,9 @@ std::string exact_size_text(uint64_t size) {
 std::string obstacle_to_quota(const std::string& path, uint64_t limit, const std::set<std::string>& kept) {
   if (!is_utf8(path)) return "its path is not UTF-8";
   if (limit == 0 || limit > kQuotaLimitMax) return "its limit is out of range";
-  return kept.size() < kQuotasMax || kept.contains(path) ? ""
-                                                         : fmt::format("a volume has at most {} quotas", kQuotasMax);
+  return kept.size() < kQuotasMax || kept.contains(path)
+             ? ""
+             : fmt::format("a volume can have at most {} quotas", kQuotasMax);
 }
 
 }  // namespace
@@ -44,7 +45,7 @@ std::string restoring_commands(const std::string& brick, std::vector<GlusterfsQu
   if (quotas.empty()) return "";
   std::ranges::stable_sort(quotas, {}, &GlusterfsQuota::directory);
   std::string commands =
-      "GlusterFS's quotas end here. These commands set them on the new volume:\n"
+      "The GlusterFS quotas are not carried over. These commands set them on the new volume:\n"
       "  voldctl volume quota VOLUME enable\n";
   std::string lost;
   std::set<std::string> kept;

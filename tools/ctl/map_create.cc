@@ -25,7 +25,7 @@ class Ports {
     for (uint32_t port = base_; port <= UINT16_MAX; ++port) {
       if (taken_.emplace(host, port).second) return static_cast<uint16_t>(port);
     }
-    return explain("There is no port from " + std::to_string(base_) + " on left for a brick on " + host + '.');
+    return explain("There is no free port at or above " + std::to_string(base_) + " for a brick on " + host + '.');
   }
 
  private:
@@ -38,7 +38,7 @@ std::string error_text() { return std::strerror(errno); }
 // The directory's entry too is on the disk.
 Explained<void> write_new_file(const std::string& path, const std::string& text) {
   unique_fd fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
-  if (!fd) return explain("Cannot make " + path + ": " + error_text() + '.');
+  if (!fd) return explain("Cannot create " + path + ": " + error_text() + '.');
   size_t done = 0;
   while (done < text.size()) {
     const ssize_t n = ::write(fd.get(), text.data() + done, text.size() - done);
@@ -64,7 +64,7 @@ Explained<dht::VolumeMap> make_map(const NewVolume& volume) {
   map.name = volume.name;
   map.root_home = 1;
   const auto not_utf8 = [](const std::string& path) {
-    return explain("The path " + quote_for_message(path) + " is not UTF-8, so a map cannot hold it.");
+    return explain("The path " + quote_for_message(path) + " is not UTF-8, so it cannot be stored in a volume map.");
   };
   if (!is_utf8(volume.unix_dir)) return not_utf8(volume.unix_dir);
   std::vector<std::string> hosts;
@@ -109,7 +109,7 @@ Explained<void> write_map_and_secret(const dht::VolumeMap& map, const std::strin
   std::error_code ignored;
   if (std::filesystem::exists(path, ignored)) {
     return explain(path +
-                   " exists. A volume's map is not made twice: choose another name, or remove it and its secret.");
+                   " already exists. Choose another name, or remove the file and its secret.");
   }
   const std::string secret = path + ".secret";
   if (auto made = dht::make_secret(secret); !made) return made;

@@ -26,7 +26,8 @@ std::string verb_help(const Verb& verb, const CLI::App& command) {
   const auto call = [&](const std::string& rest) {
     return "voldctl " + title_of(command) + (rest.empty() ? "" : " ") + rest + "\n";
   };
-  if (verb.summary.empty()) return "Not in voldfs.\n\nUsage: " + call(verb.forms[0].text()) + "\n";
+  if (verb.summary.empty())
+    return "This command is not available in voldfs.\n\nUsage: " + call(verb.forms[0].text()) + "\n";
   std::string page = verb.summary + ".\n\n";
   for (const Form& form : verb.forms) page += (&form == verb.forms.data() ? "Usage: " : "       ") + call(form.text());
   if (!verb.details.empty()) page += "\n" + verb.details;

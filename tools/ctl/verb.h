@@ -43,9 +43,9 @@ struct Verb {
 };
 
 // The headings of `voldctl --help`.
-inline constexpr const char* kWatchGroup = "Watch the cluster";
+inline constexpr const char* kWatchGroup = "Monitor the cluster";
 inline constexpr const char* kManageGroup = "Manage the cluster";
-inline constexpr const char* kLocalGroup = "Work on this machine, without voldmgmt";
+inline constexpr const char* kLocalGroup = "Work locally, without voldmgmt";
 
 // `group` is the heading under which --help lists the noun or the verbs.
 CLI::App& add_noun(CLI::App& app, const std::string& name, const std::string& summary,

@@ -66,7 +66,7 @@ Explained<FoundRoot> find_volume_root(const std::string& map_file) {
     // A map that has changed is that of a volume that was served.
     if (map->version == 1 || map->bricks.size() == 1) return FoundRoot{std::nullopt, map->bricks.size() > 1};
     return explain("No brick of volume " + map->name +
-                   " answers, and the others know what was on this one: start the volume first.");
+                   " responds. Start the volume first, because this brick must be rebuilt from the others.");
   }
   dht::VolumeOptions options;
   options.client.client = wire::client_without_cache();
@@ -76,7 +76,7 @@ Explained<FoundRoot> find_volume_root(const std::string& map_file) {
   if (!has_names(**volume) && !has_directories((*volume)->components())) return FoundRoot{};
   const auto entry = (*volume)->getattr((*volume)->root(), nullptr, {});
   const auto names = (*volume)->listxattr((*volume)->root(), {});
-  const std::string unreadable = "The root directory of volume " + map->name + " cannot be read: look at its bricks.";
+  const std::string unreadable = "The root directory of volume " + map->name + " cannot be read. Check its bricks.";
   if (!entry || !names) return explain(unreadable);
   VolumeRoot root{entry->attr, {}};
   const std::string list(reinterpret_cast<const char*>(names->data()), names->size());
@@ -95,9 +95,8 @@ Explained<void> take_over(const std::string& directory, const VolumeRoot& root) 
   for (const auto& [name, value] : root.xattrs)
     taken = taken && ::setxattr(directory.c_str(), name.c_str(), value.data(), value.size(), 0) == 0;
   if (taken) return {};
-  return explain("The directory " + directory +
-                 " cannot get the owner, permissions and attributes of the volume's root: " + std::strerror(errno) +
-                 ".");
+  return explain("Cannot apply the owner, permissions and attributes of the volume's root to " + directory + ": " +
+                 std::strerror(errno) + ".");
 }
 
 }  // namespace voldfs::ctl

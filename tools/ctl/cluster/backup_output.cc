@@ -38,7 +38,7 @@ Explained<BackupOutput> replace_backup(const std::string& path, std::string_view
 }  // namespace
 
 Explained<BackupOutput> write_backup(const std::string& path, std::string_view content) {
-  if (path.empty()) return explain("The name of the file is empty.");
+  if (path.empty()) return explain("The file name is empty.");
   struct stat file {};
   if (::lstat(path.c_str(), &file) != 0) {
     if (errno != ENOENT) return explain(path + ": " + std::generic_category().message(errno) + ".");
@@ -49,13 +49,13 @@ Explained<BackupOutput> write_backup(const std::string& path, std::string_view c
   }
   if (S_ISREG(file.st_mode)) return replace_backup(path, content);
   const auto unfollowed = [&](const std::string& cause) {
-    return explain(path + " is a symbolic link that cannot be followed: " + cause + ". Name the file itself.");
+    return explain(path + " is a symbolic link that cannot be followed: " + cause + ". Specify the file itself.");
   };
   // stat(2) comes before canonical(), because only the kernel applies fs.protected_symlinks.
   if (::stat(path.c_str(), &file) != 0) return unfollowed(std::generic_category().message(errno));
   if (is_standard_output(file)) return write_to_standard_output(content, S_ISREG(file.st_mode));
   if (!S_ISREG(file.st_mode))
-    return explain(path + " is " + special_file_kind(file.st_mode) + ". Name a regular file, or /dev/stdout.");
+    return explain(path + " is " + special_file_kind(file.st_mode) + ". Specify a regular file or /dev/stdout.");
   std::error_code error;
   const std::string target = std::filesystem::canonical(path, error);
   if (error) return unfollowed(error.message());

@@ -35,7 +35,7 @@ Explained<Report> backup(const Place& place, const std::string& file, const std:
   std::string source;  // of what is not from a daemon
   Explained<Json> document;
   if (!bricks.empty() && place.remote)
-    return wrong_line("backup: --from-bricks reads bricks of this machine, and asks no --remote-host.");
+    return wrong_line("backup: --from-bricks reads local bricks, so it cannot be used with --remote-host.");
   if (!bricks.empty()) {
     const auto state = mgmt::state_from_bricks(bricks);
     if (!state) return explain("backup: failed: " + state.error());
@@ -46,7 +46,7 @@ Explained<Report> backup(const Place& place, const std::string& file, const std:
     if (place.remote || daemon_answers(place)) return explain("backup: failed: " + document.error());
     const KeptState known = read_kept_state(place);
     if (known.document.is_null()) return explain("backup: failed: " + document.error());
-    source = known.error == 0 ? "its state directory" : known.path;
+    source = known.error == 0 ? "the saved cluster state" : known.path;
     document = mgmt::backup_document("", known.document.at("state"));
   }
   const auto output = write_backup(file, mgmt::document_text(*document));
@@ -56,19 +56,19 @@ Explained<Report> backup(const Place& place, const std::string& file, const std:
     return std::to_string(state.at(what).size()) + " " +
            std::string(what, std::strlen(what) - (state.at(what).size() == 1));
   };
-  Report report{"backup: success: " + file + " holds " + counted("volumes") + " and " + counted("peers") +
+  Report report{"backup: success: " + file + " contains " + counted("volumes") + " and " + counted("peers") +
                     ", version " + std::to_string(state.at("version").get<uint64_t>()) +
-                    ". Keep it safe: who has it is root on the volumes.\n",
+                    ". Keep it secret, because it grants root access to the volumes.\n",
                 {{"file", file},
                  {"version", state.at("version")},
                  {"volumes", state.at("volumes").size()},
                  {"peers", state.at("peers").size()}}};
   report.printed = *output == BackupOutput::kStandardOutput;  // which holds the backup and nothing else
   if (!source.empty()) {
-    report.note = daemon_trouble(place) + ": this is from " + source + ".";
+    report.note = daemon_trouble(place) + ". The backup was created from " + source + ".";
     report.exit_code = kExitPartial;
   } else if (document->contains("known") && !document->at("known").value("quorum", false)) {
-    report.note = "This node has no contact with a majority of the cluster: there may be later changes than it knows.";
+    report.note = "This server cannot reach a majority of the cluster, so the backup may be missing recent changes.";
     report.exit_code = kExitPartial;
   }
   return report;
@@ -84,17 +84,21 @@ Explained<Report> restore(const Place& place, const std::string& file, const std
   for (const auto& [name, volume] : volumes.items()) names += (names.empty() ? "" : ", ") + name;
   const std::string question =
       mgmt::is_from_bricks(*document)
-          ? "The volumes " + names + " come back as their bricks know them.\nDo you want to continue?"
-          : "The cluster goes back to what it was at " + time_text(document->value("made", int64_t{0})) +
-                " UTC, with the volumes " + (names.empty() ? "(none)" : names) +
-                ".\nVolumes made since then are forgotten, their bricks stopped; volumes deleted since then come back. Files on bricks are not touched. "
-                "Every map begins a new incarnation.\nDo you want to continue?";
+          ? "The volumes " + names +
+                " will be restored from the configuration that is stored on their bricks.\nDo you want to continue?"
+          : "The cluster configuration will be restored to its state of " +
+                time_text(document->value("made", int64_t{0})) + " UTC, with the volumes " +
+                (names.empty() ? "(none)" : names) +
+                ".\n"
+                "Volumes created since then will be removed from the cluster, and their bricks stopped. Volumes "
+                "deleted since then will be restored. Files on the bricks are not changed.\n"
+                "Do you want to continue?";
   if (!confirm(place, question)) return declined("restore");
   const Progress progress(place.quiet(), [&] { return "restore: " + what_holds_up(place); });
   const std::string id = again.empty() ? Id::random().uuid() : again;
-  const std::string which = "Given again with --again=" + id +
-                            ", the command says which, and it happens once. Without that it goes back to the backup "
-                            "once more, and undoes what was changed since.";
+  const std::string which =
+      "To find out whether the restore was done, run the command again with --again=" + id +
+      ". Without that option, the backup is restored a second time, which undoes any changes made in between.";
   Json command = {{"as", as}, {"id", id}};
   command["backup"] = std::move(*document);
   uint64_t known = 0;
@@ -142,7 +146,7 @@ Explained<Report> events(const Place& place, bool follow) {
     }
     connected = true;
     if (answer->value("missed", false))
-      std::cerr << "voldctl: Some events were missed: voldmgmt restarted, or they came too fast.\n";
+      std::cerr << "voldctl: Some events were missed, because voldmgmt restarted or they arrived too quickly.\n";
     stream = answer->at("stream");
     after = answer->at("next");
     for (const Json& event : answer->at("events")) std::cout << (place.json ? event.dump() + "\n" : event_text(event));
@@ -154,7 +158,7 @@ Explained<Report> events(const Place& place, bool follow) {
       std::this_thread::sleep_for(std::chrono::milliseconds(kFollowRetryMs));
     if (follow || !answer->at("events").empty()) continue;
     Report report{.text = "", .json = nullptr, .printed = true};
-    if (!any && !place.json) report.note = "Nothing has happened since voldmgmt started on this node.";
+    if (!any && !place.json) report.note = "There have been no events since voldmgmt started on this server.";
     return report;
   }
 }
@@ -177,7 +181,7 @@ Explained<Report> webhooks(const Place& place, const std::string& op, const std:
 Explained<Report> doctor(const Place& place) {
   const auto answer = [&] {
     const Progress progress(place.quiet(),
-                            [] { return std::string("doctor: the nodes look at themselves, and at their bricks"); });
+                            [] { return std::string("doctor: checking the servers and their bricks"); });
     return examination(place);
   }();
   if (!answer) return explain(answer.error());
@@ -229,31 +233,33 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
   };
   const auto flags = std::make_shared<Flags>();
   const auto backup_flags = [=](CLI::App& verb) {
-    verb.add_option("--from-bricks", flags->bricks, "Build the backup from local bricks, one of each volume")
+    verb.add_option("--from-bricks", flags->bricks, "Build the backup from local bricks, one for each volume")
         ->type_name("DIR...");
   };
   const auto restore_flags = [=](CLI::App& verb) {
-    verb.add_option("--as", flags->as, "This node's name in the backup, after all nodes have lost their state")
+    verb.add_option("--as", flags->as, "This server's name in the backup, if all servers have lost their state")
         ->type_name("NODE");
     verb.add_option("--again", flags->again, "Repeat the interrupted restore that printed this id")
         ->type_name("ID")
-        ->check([](const std::string& id) { return Id::parse(id) ? "" : "an interrupted restore has printed its ID"; });
+        ->check([](const std::string& id) {
+          return Id::parse(id) ? "" : "specify the ID that the interrupted restore printed";
+        });
   };
   const auto events_flags = [=](CLI::App& verb) {
     verb.add_flag("-f,--follow", flags->follow, "Keep printing new events until interrupted");
   };
   const auto top_flags = [=](CLI::App& verb) {
-    verb.add_option("-d,--interval", flags->top.interval_s, "Seconds between two views (default: 2)")
+    verb.add_option("-d,--interval", flags->top.interval_s, "Seconds between updates (default: 2)")
         ->type_name("SECONDS");
-    verb.add_option("-n,--count", flags->top.count, "End after this many views")->type_name("N");
+    verb.add_option("-n,--count", flags->top.count, "Exit after this many updates")->type_name("N");
   };
   add_verbs(app, chosen, place, {
-    {.name = "status", .summary = "Show on one screen whether all is well",
+    {.name = "status", .summary = "Show a summary of the cluster's health",
      .run = [](const Place& p, const VerbLine&) { return show_cluster_status(p); },
      .note = "The exit status is 0 only if nothing needs attention."},
-    {.name = "doctor", .summary = "Examine the cluster, and report faults with their remedies",
+    {.name = "doctor", .summary = "Check the cluster for problems, and suggest how to fix them",
      .run = [](const Place& p, const VerbLine&) { return doctor(p); }},
-    {.name = "events", .summary = "Print recent events; with --json, one JSON object a line",
+    {.name = "events", .summary = "Print recent events; with --json, one JSON object per line",
      .example = "--follow", .run = [=](const Place& p, const VerbLine&) { return events(p, flags->follow); },
      .add_flags = events_flags},
     {.name = "top", .summary = "Watch operations, throughput and latency by brick and client",
@@ -269,10 +275,12 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
      .forms = {"FILE"}, .example = "/root/cluster.json",
      .run = [=](const Place& p, const VerbLine& line) { return backup(p, line["FILE"], flags->bricks); },
      .add_flags = backup_flags},
-    {.name = "restore", .summary = "Return the cluster to the state in a backup",
+    {.name = "restore", .summary = "Restore the cluster's state from a backup",
      .forms = {"FILE"}, .example = "/root/cluster.json",
      .run = [=](const Place& p, const VerbLine& line) { return restore(p, line["FILE"], flags->as, flags->again); },
-     .add_flags = restore_flags},
+     .add_flags = restore_flags,
+     .details = "This restores the configuration of the cluster, not the files in its volumes.\n"
+                "Every volume map gets a new incarnation, which is the id of its history.\n"},
   }, kManageGroup);
   add_verbs(add_noun(app, "webhook", "Manage the URLs that events are posted to"), chosen, place, {
     {.name = "add", .summary = "Add a webhook, with an http:// or https:// URL",

@@ -90,8 +90,10 @@ Explained<Report> probe(const Place& place, const ProbeWords& words) {
   if (const std::string stored = as_stored(place, *address); canonical_host(stored) == *address) address = stored;
   const std::string replace = as_stored(place, words.replace);
   if (!replace.empty() && !comes_back(place, replace, *address, there.port) &&
-      !confirm(place, "Peer " + words.replace + " loses its place, its bricks and its vote to " + host +
-                          " for good. Is it lost, and not just down?"))
+      !confirm(place,
+               "Peer " + words.replace + " will be permanently replaced by " + host +
+                   ", which takes over its name, its bricks and its vote. Is the old peer permanently lost, and not "
+                   "just offline?"))
     return declined("peer probe");
   const Progress progress(place.quiet(), [&] {
     const auto reading = read_cluster(place, false, "");
@@ -100,8 +102,7 @@ Explained<Report> probe(const Place& place, const ProbeWords& words) {
       return peer.at("address") == *address && peer.at("api_port") == there.port;
     });
     return "peer probe: " + host +
-           (in ? " is a peer now, waiting until it has caught up with the log"
-               : " is being asked, and given its place");
+           (in ? " has joined, waiting until it has received the cluster state" : " is joining the cluster");
   });
   const auto result = change_by(place, "/v1/peers/probe",
                                 {{"address", *address},
@@ -114,15 +115,15 @@ Explained<Report> probe(const Place& place, const ProbeWords& words) {
   std::string text = "peer probe: success.";
   const auto reading = read_cluster(place, false, "");
   if (reading && result->value("already", false) && result->at("peer").at("id") == reading->self)
-    text += " It is " + node_text(place) + " itself.";
+    text += " That host is " + node_text(place) + " itself.";
   else if (result->value("already", false))
     text += " Host " + host + " is already a peer" + (words.token.empty() ? "." : "; its token was not needed.");
-  else if (!result->value("caught_up", true)) text += " It has not caught up yet.";
+  else if (!result->value("caught_up", true)) text += " The new peer has not received the cluster state yet.";
   Report report{text + "\n", *result};
   if (!result->value("caught_up", true)) {
-    report.note = host + " does not have the cluster's log yet, which is sent to its port " +
+    report.note = host + " has not received the cluster state yet. Check that its port " +
                   std::to_string(result->at("peer").at("raft_port").get<int>()) +
-                  ": is that open between all nodes? `voldctl doctor` tells.";
+                  " is reachable from all peers, or run `voldctl doctor`.";
     report.exit_code = kExitPartial;
   }
   return report;
@@ -139,7 +140,7 @@ Explained<Report> change_peer(const Place& place, const std::string& verb, const
   Report report{"peer " + verb + ": " + success_text(*result) + "\n", *result};
   const std::string behind = joined(result->value("behind", Arguments()));
   if (behind.empty()) return report;
-  report.note = "These peers have not heard of it yet: " + behind + ".";
+  report.note = "These peers have not received the change yet: " + behind + ".";
   report.exit_code = kExitPartial;
   return report;
 }
@@ -155,13 +156,13 @@ Explained<Report> set_address(const Place& place, const std::string& host, const
   if (report && report->json.value("pending", false)) {
     report->text = "peer set-address: noted\n";
     report->note =
-        "The cluster records it as soon as a majority of the voters is in contact. Go on here with the other "
-        "nodes that have moved.";
+        "The change takes effect as soon as a majority of the voters can reach each other. If other peers have moved "
+        "too, run set-address for them here next.";
     report->exit_code = kExitPartial;
   } else if (report && !report->note.empty()) {
     report->note +=
-        " Do not move the node before they have (voldctl pool list, there). If they have moved too, set "
-        "their addresses next.";
+        " Do not move the peer until they have received it; check with `voldctl pool list` on each of them. If they "
+        "have moved too, set their addresses next.";
   }
   return report;
 }
@@ -216,12 +217,15 @@ Explained<Report> recover(const Place& place, const std::vector<std::string>& lo
   const std::string names = joined(lost);
   if (!confirm(
           place,
-          "This node goes on alone, with what it knows, and " + names +
+          "This server will continue with its own copy of the cluster state, and " + names +
               " will never vote again.\n"
-              "- Changes that were made after this node lost contact are undone: volumes, options, peers are what this node shows now.\n"
-              "- If one of them is alive after all and still changes things, there are two clusters, and mounts refuse one of them.\n"
-              "Do this only if they will not come back, and stop voldmgmt there first if you can. Files on bricks are not touched.\n"
-              "Are they gone for good, and do you want to continue?"))
+              "- Changes to volumes, options and servers that were made after this server lost contact will "
+              "be undone.\n"
+              "- If a lost server is still running and makes changes, there will be two clusters, and mounts will "
+              "refuse one of them.\n"
+              "Continue only if the lost servers will not return, and stop voldmgmt on them first if you can. Files on "
+              "the bricks are not changed.\n"
+              "Are they permanently lost, and do you want to continue?"))
     return declined("peer recover");
   const Progress progress(place.quiet(), [&] { return "peer recover: " + what_holds_up(place); });
   std::vector<std::string> stored;
@@ -253,57 +257,58 @@ void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Plac
   const auto flags = std::make_shared<Flags>();
   const auto probe_flags = [=](CLI::App& verb) {
     verb.add_option("--token", flags->probe.token,
-                     "Output of `voldctl peer token` on that node; not needed if both have the same secret")
+                     "Output of `voldctl peer token` on HOST; not needed if both have the same secret")
         ->type_name("TOKEN");
-    verb.add_flag("--witness", flags->probe.witness, "Add a node that votes and holds no bricks");
-    verb.add_option("--replace", flags->probe.replace, "Take over the name and the bricks of this lost peer")
+    verb.add_flag("--witness", flags->probe.witness, "Add a server that votes but has no bricks");
+    verb.add_option("--replace", flags->probe.replace, "Take over the name and the bricks of this lost server")
         ->type_name("NODE");
   };
   const auto address_flags = [=](CLI::App& verb) {
-    verb.add_option("--raft-port", flags->raft_port, "The node's --raft_port (default: one below PORT)")
+    verb.add_option("--raft-port", flags->raft_port, "The server's --raft_port (default: the port in ADDRESS minus 1)")
         ->type_name("PORT")
         ->check(CLI::Range(1, 65535));
   };
-  add_verbs(add_noun(app, "peer", "Manage the nodes of the cluster"), chosen, place, {
-    {.name = "probe", .summary = "Add a node to the cluster",
+  add_verbs(add_noun(app, "peer", "Manage the servers of the cluster"), chosen, place, {
+    {.name = "probe", .summary = "Add a server to the cluster",
      .forms = {"HOST"}, .example = "server2",
      .run = [=](const Place& p, const VerbLine& line) {
        flags->probe.host = line["HOST"];
        return probe(p, flags->probe);
      },
      .add_flags = probe_flags, .note = "HOST may end in :PORT.", .new_names = {"HOST"}},
-    {.name = "detach", .summary = "Remove a node that has no bricks",
+    {.name = "detach", .summary = "Remove a server that has no bricks",
      .forms = {"HOST [force]"}, .example = "server2",
      .run = [](const Place& p, const VerbLine& line) { return detach(p, line["HOST"]); },
-     .force = "is accepted as in gluster, and has no effect."},
-    {.name = "set-address", .summary = "Record a node's new address or ports",
+     .force = "is accepted for compatibility with gluster, and has no effect."},
+    {.name = "set-address", .summary = "Record a server's new address or ports",
      .forms = {"HOST ADDRESS"}, .example = "server2 192.0.2.7",
      .run = [=](const Place& p, const VerbLine& line) {
        return set_address(p, line["HOST"], line["ADDRESS"], flags->raft_port);
      },
-     .add_flags = address_flags, .note = "ADDRESS is an IP address, with :PORT if the port of --listen changes."},
-    {.name = "rename", .summary = "Rename a node",
+     .add_flags = address_flags,
+     .note = "ADDRESS is an IP address. Append :PORT if the port of voldmgmt's --listen changes."},
+    {.name = "rename", .summary = "Rename a server",
      .forms = {"HOST NAME"}, .example = "server2 store2",
      .run = [](const Place& p, const VerbLine& line) {
        return change_peer(p, "rename", line["HOST"], mgmt::PeerSetAddress{.name = line["NAME"]});
      },
      .new_names = {"NAME"}},
-    {.name = "set-role", .summary = "Give a node a vote, or take it away",
+    {.name = "set-role", .summary = "Make a server a voter, or a standby without a vote",
      .forms = {"HOST voter|standby"}, .example = "server4 standby",
      .run = [](const Place& p, const VerbLine& line) {
        const OpenEnum<mgmt::PeerRole> role(line.keywords[0]);
        return change_peer(p, "set-role", line["HOST"], mgmt::PeerSetRole{.role = role});
      }},
-    {.name = "recover", .summary = "Give up lost voters, and regain a majority",
+    {.name = "recover", .summary = "Regain quorum after voters are permanently lost",
      .forms = {"HOST..."}, .example = "server2 server3",
      .run = [](const Place& p, const VerbLine& line) { return recover(p, line.all("HOST")); }},
-    {.name = "status", .summary = "List the other nodes, and show whether they answer",
+    {.name = "status", .summary = "List the other servers, and show whether they are connected",
      .run = [](const Place& p, const VerbLine&) { return status(p); }},
-    {.name = "token", .summary = "Print the secret that lets this node join a cluster",
+    {.name = "token", .summary = "Print the secret that lets this server join a cluster",
      .run = [](const Place& p, const VerbLine&) { return token(p); }},
   });
-  add_verbs(add_noun(app, "pool", "Show the nodes of the cluster"), chosen, place, {
-    {.name = "list", .summary = "List all nodes, including this one",
+  add_verbs(add_noun(app, "pool", "Show the servers of the cluster"), chosen, place, {
+    {.name = "list", .summary = "List all servers, including this one",
      .run = [](const Place& p, const VerbLine&) { return pool_list(p); }},
   });
   add_verbs(app, chosen, place, {

@@ -35,7 +35,7 @@ Explained<Report> create(const Place& place, const VerbLine& line) {
   const bool force = line.has("force");
   const auto shape = shape_on_line("create", line);
   if (!shape) return explain(shape.error());
-  if (bricks.empty()) return wrong_line("volume create: name at least one brick, as in HOST:/PATH.");
+  if (bricks.empty()) return wrong_line("volume create: specify at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
   if (*shape && !(*shape)->is_plain()) return create_replicated(place, name, **shape, bricks, force);
   return changed("create", name,
@@ -63,7 +63,7 @@ Explained<Report> add_bricks(const Place& place, const VerbLine& line) {
   const bool force = line.has("force");
   const auto shape = shape_on_line("add-brick", line);
   if (!shape) return explain(shape.error());
-  if (bricks.empty()) return wrong_line("volume add-brick: name at least one brick, as in HOST:/PATH.");
+  if (bricks.empty()) return wrong_line("volume add-brick: specify at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
   auto before = read_cluster(place, false, name);
   const Json volume = before ? before->state.at("volumes").value(name, Json()) : Json();
@@ -91,7 +91,7 @@ Explained<Report> set_weights(const Place& place, const VerbLine& line) {
       return wrong_line("volume set-weight: " + quote_for_message(text) + " is not a whole number from 0 to " +
                         std::to_string(UINT32_MAX) + ".");
     if (!request.weights.ensure().emplace(bricks[i], weight).second)
-      return wrong_line("volume set-weight: the brick " + quote_for_message(bricks[i]) + " was named twice.");
+      return wrong_line("volume set-weight: the brick " + quote_for_message(bricks[i]) + " was specified twice.");
   }
   return changed("set-weight", line["NAME"], change_volume(place, kRequestOp<mgmt::SetWeight>, line["NAME"], request));
 }
@@ -226,7 +226,7 @@ Explained<Report> log_rotate(const Place& place, const VerbLine& line) {
     report.text +=
         "  " + (names.contains(brick) ? names[brick] : brick) + ": the old log is " + where.get<std::string>() + "\n";
   if (!missing.empty()) {
-    report.note = "These peers do not answer, and their bricks' logs were not rotated: " + missing + ".";
+    report.note = "These servers do not respond, so the logs of their bricks were not rotated: " + missing + ".";
     report.exit_code = kExitPartial;
   }
   return report;
@@ -238,9 +238,13 @@ struct Elsewhere {
   const char* sentence;
 };
 constexpr Elsewhere kElsewhere[] = {
-    {"statedump", "see `voldctl get-state`, `voldctl volume status NAME clients` and /metrics, voldmgmt(8)"},
-    {"sync", "there is nothing to synchronize: all nodes have the same log, and a node that has lost it gets it back"},
-    {"clear-locks", "locks end with the mount that holds them: see `voldctl volume status NAME clients`"},
+    {"statedump",
+     "voldfs does not write state dumps. Use `voldctl get-state`, `voldctl volume status NAME clients`, or /metrics as "
+     "described in voldmgmt(8)"},
+    {"sync", "this command is not needed, because the servers synchronize the cluster state automatically"},
+    {"clear-locks",
+     "locks are released when the mount that holds them goes away. To list the mounts, run `voldctl volume status "
+     "NAME clients`"},
 };
 
 Explained<Report> map(const Place& place, const std::string& name) {
@@ -262,7 +266,9 @@ Explained<Report> secret(const Place& place, const std::string& name) {
   const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain(volumes.error());
   const std::string text = volumes->value(name, Json::object()).value("secret", "");
-  if (text.empty()) return explain("volume secret: this node does not have the one of " + name + ": ask another node.");
+  if (text.empty())
+    return explain("volume secret: this server does not have the secret of volume " + name +
+                   ". Run the command on another server.");
   return report_of(*reading, text + "\n", {{"volume", name}, {"secret", text}});
 }
 
@@ -270,11 +276,11 @@ constexpr const char* kNewBricks = "NAME [replica COPIES [arbiter 1]] HOST:/PATH
 constexpr const char* kNewBricksInAnyOrder =
     "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [force]";
 constexpr const char* kForceOfNewBricks =
-    "allows a brick to be on the root file system, be a mount point, or share a file system with another brick. "
-    "Replicas of one set may then share a server.";
+    "allows a brick to be on the root file system, to be a mount point, or to share a file system with another brick. "
+    "It also allows several replicas of a set on the same server.";
 
 void add_watch_flag(CLI::App& verb) {
-  verb.add_flag_callback("--watch", [] {}, "With status: wait until the task has ended");
+  verb.add_flag_callback("--watch", [] {}, "With status: wait until the task has finished");
 }
 
 void add_period_flag(CLI::App& verb) {
@@ -292,11 +298,11 @@ std::vector<Verb> basic_verbs() {
     {.name = "start", .summary = "Start a volume's bricks",
      .forms = {"NAME [force]"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return serve(p, line, true); },
-     .force = "makes it succeed if the volume is already started.", .condition = ", of one volume"},
+     .force = "makes the command succeed if the volume is already started.", .condition = ", for a single volume"},
     {.name = "stop", .summary = "Stop a volume's bricks",
      .forms = {"NAME [force]"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return serve(p, line, false); },
-     .force = "makes it succeed if the volume is already stopped.", .condition = ", of one volume"},
+     .force = "makes the command succeed if the volume is already stopped.", .condition = ", for a single volume"},
     {.name = "delete", .summary = "Delete a volume; its files stay on the bricks",
      .forms = {"NAME"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return remove(p, line["NAME"]); }},
@@ -314,7 +320,7 @@ std::vector<Verb> option_verbs() {
      .forms = {"NAME KEY|all"}, .example = "vol all", .run = get_options},
     {.name = "reset", .summary = "Reset options to their defaults",
      .forms = {"NAME [KEY...|all] [force]"}, .example = "vol brick.min-free", .run = reset_options,
-     .force = "is accepted as in gluster, and has no effect."},
+     .force = "is accepted for compatibility with gluster, and has no effect."},
   };
 }
 
@@ -328,18 +334,18 @@ std::vector<Verb> inspection_verbs() {
     {.name = "status", .summary = "Show the state of bricks",
      .forms = {"[NAME|all] [detail|clients|tasks]", "NAME HOST:/PATH [detail|clients|tasks]"},
      .example = "vol clients", .run = [](const Place& p, const VerbLine& line) { return status(p, line); },
-     .note = "For memory, requests and gluster's other details, run `curl --unix-socket "
+     .note = "For memory use, requests and the other details that gluster shows, run `curl --unix-socket "
              "/run/voldfs/voldmgmt.socket http://localhost/metrics`.",
      .tolerated = {"NAME HOST:/PATH detail|clients|tasks|EMPTY"}},
     {.name = "profile", .summary = "Show the calls and latencies of each brick",
      .forms = {"NAME start|stop", "NAME info [incremental] [peek]", "NAME info cumulative|clear"},
      .example = "vol info", .run = profile, .splits_keywords = true},
-    {.name = "top", .summary = "Rank the bricks and their clients",
+    {.name = "top", .summary = "List the busiest bricks and clients",
      .forms = {"NAME open|read|write|opendir|readdir|read-perf|write-perf [brick HOST:/PATH] [list-cnt N]"},
      .example = "vol read list-cnt 5", .run = volume_top,
      .tolerated = {"NAME clear [WORD...]",
                    "NAME open|read|write|opendir|readdir|read-perf|write-perf [[brick HOST:/PATH] [list-cnt N]]..."}},
-    {.name = "log", .summary = "Make the bricks start new log files",
+    {.name = "log", .summary = "Rotate the log files of the bricks",
      .forms = {"rotate NAME [HOST:/PATH]"}, .example = "rotate vol", .run = log_rotate,
      .tolerated = {"NAME rotate [HOST:/PATH]"}},
   };
@@ -350,22 +356,27 @@ std::vector<Verb> brick_verbs() {
     {.name = "add-brick", .summary = "Add bricks or replicas",
      .forms = {kNewBricks}, .example = "vol server4:/data/vol", .run = add_bricks, .force = kForceOfNewBricks,
      .tolerated = {kNewBricksInAnyOrder}, .new_names = {kBrickTerm}},
-    {.name = "set-weight", .summary = "Set the bricks' shares of the files",
+    {.name = "set-weight", .summary = "Set the share of files that each brick receives",
      .forms = {"NAME HOST:/PATH WEIGHT [HOST:/PATH WEIGHT]..."},
      .example = "vol server1:/data/vol 2 server2:/data/vol 1", .run = set_weights},
     {.name = "rebalance", .summary = "Spread the files over all bricks",
      .forms = {"NAME [fix-layout] start [force]", "NAME stop", "NAME status [--watch]"}, .example = "vol start",
      .run = rebalance, .add_flags = add_watch_flag,
-     .force = "also moves files that a rename or a full brick has misplaced, to the brick that their name hashes "
-              "to. It costs only time."},
+     .force = "also moves files that are not on the brick that their name hashes to, because they were renamed or that "
+              "brick was full. This takes longer, but is safe."},
     {.name = "remove-brick", .summary = "Remove bricks or replicas",
      .forms = {"NAME HOST:/PATH... start|stop|commit",
                "NAME HOST:/PATH... commit force",
                "NAME HOST:/PATH... status [--watch]",
                "NAME [replica COPIES] HOST:/PATH... force"},
      .example = "vol server4:/data/vol start", .run = remove_bricks, .add_flags = add_watch_flag,
-     .force = "removes dead bricks, whose files are lost, and refuses a brick that is up. With fewer COPIES it removes "
-              "the named replicas, and loses no file. `commit force` deletes the snapshots that need the bricks.",
+     .force = "removes failed bricks, and the files on them are lost. It refuses a brick that is online. With a lower "
+              "COPIES, it removes the specified replicas, and no files are lost. `commit force` deletes the snapshots "
+              "that depend on the bricks.",
+     .details = "`start` moves the files to the other bricks. When the status is completed,\n"
+                "`commit` removes the bricks from the volume. Nothing on them is erased.\n"
+                "Snapshots are not moved, so delete those that depend on the bricks before you\n"
+                "commit. Snapshots taken after the status is completed can be kept.\n",
      .tolerated = {"NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] status [--watch]",
                    "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] commit force",
                    "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [start|stop|commit|force]"}},
@@ -373,15 +384,17 @@ std::vector<Verb> brick_verbs() {
      .forms = {"NAME OLD NEW start|commit [force]", "NAME OLD NEW status [--watch]", "NAME OLD NEW stop"},
      .example = "vol server1:/data/vol server4:/data/vol start", .run = replace_brick,
      .add_flags = add_watch_flag,
-     .force = "skips the checks of NEW, as in `volume create`: if its disk is not mounted, the files fill the root "
-              "file system. `commit force` does all steps at once, but with snapshots a plain brick still needs "
-              "`commit`. The files of a dead plain brick are lost.",
-     .note = "OLD and NEW are HOST:/PATH. A replica needs only `start`; a plain brick also needs `commit` when its "
-             "files have moved."},
-    {.name = "reset-brick", .summary = "Change the disk of a replica",
+     .force = "skips the checks of NEW, as in `volume create`. If the disk of NEW is not mounted, the files then fill "
+              "the root file system. `commit force` performs all steps at once, but a brick without replicas still "
+              "needs a final `commit` if the volume has snapshots. If a brick without replicas has failed, its "
+              "files are lost.",
+     .note = "OLD and NEW are HOST:/PATH. A replica needs only `start`. A brick without replicas also needs `commit` "
+             "after its files have been moved."},
+    {.name = "reset-brick", .summary = "Replace the disk of a replica, keeping its path",
      .forms = {"NAME BRICK start", "NAME BRICK BRICK commit [force]"}, .example = "vol server1:/data/vol start",
-     .run = reset_brick, .force = kForceOfNewBricks, .note = "For another path, use replace-brick.",
-     .condition = ", with the same HOST:/PATH"},
+     .run = reset_brick, .force = kForceOfNewBricks,
+     .note = "To move the replica to a different path, use replace-brick.",
+     .condition = ", where each BRICK is the same HOST:/PATH"},
   };
 }
 
@@ -390,12 +403,12 @@ std::vector<Verb> client_verbs() {
     {.name = "rotate-secret", .summary = "Replace the secret while the volume is in use",
      .forms = {"NAME [--period=TIME] [force]", "NAME status|finish"}, .example = "vol --period=7d",
      .run = rotate_secret, .add_flags = add_period_flag,
-     .force = "ends the period of an earlier rotation, and skips the check that every brick can get the new "
-              "secret now."},
-    {.name = "secret", .summary = "Print the secret that a client keeps in /etc/voldfs/secrets/NAME",
+     .force = "expires the old secret of an earlier rotation, and skips the check that every brick can receive the new "
+              "secret immediately."},
+    {.name = "secret", .summary = "Print the secret that clients need in /etc/voldfs/secrets/NAME",
      .forms = {"NAME"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return secret(p, line["NAME"]); }},
-    {.name = "map", .summary = "Print the volume map",
+    {.name = "map", .summary = "Print the volume map (its configuration, as JSON)",
      .forms = {"NAME"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return map(p, line["NAME"]); }},
   };
@@ -406,33 +419,33 @@ std::vector<Verb> replica_verbs() {
     {.name = "heal", .summary = "Show or retry heals, or compare the replicas",
      .forms = {"NAME [full]", "NAME info [summary|split-brain]", "NAME verify [source HOST:/PATH]"},
      .example = "vol info summary", .run = heal_volume,
-     .details = "Replicas heal by themselves.\n"
-                "  NAME              Retry the heals that have failed, now\n"
-                "  full              The same, and then verify\n"
-                "  info              Show each replica's state, backlog and heal\n"
-                "  info summary      Show one line for each set\n"
-                "  info split-brain  For gluster's scripts; it never lists a file\n"
-                "  verify            Compare all copies, and repair those that a majority outvotes\n"
-                "  verify source     The same; without a majority, that replica's copy wins\n",
+     .details = "Replicas heal automatically.\n"
+                "  NAME              Retry failed heals immediately\n"
+                "  full              Retry failed heals, and then verify\n"
+                "  info              Show each replica's state, backlog and heal progress\n"
+                "  info summary      Show one line for each replica set\n"
+                "  info split-brain  For scripts written for gluster; never lists a file\n"
+                "  verify            Compare all copies, and repair them to match the majority\n"
+                "  verify source     Verify; if there is no majority, use that replica's copy\n",
      .splits_keywords = true},
-    {.name = "quarantine", .summary = "Show damage, and restore or discard kept copies",
+    {.name = "quarantine", .summary = "List damaged files, and restore or discard saved copies",
      .forms = {"NAME [list]", "NAME restore ID FILE", "NAME discard ID...|all [force]"}, .example = "vol list",
      .run = manage_quarantine,
-     .force = "abandons the repair of an entry that is not settled. The replica's copy is then accepted, "
-              "although it may be wrong or incomplete. It also deletes a kept copy that may be the only sound one."},
-    {.name = "ok-to-stop", .summary = "Tell whether all volumes stay available without a node",
+     .force = "abandons a repair that has not finished. The replica's copy is then accepted, although it may be wrong "
+              "or incomplete. It also deletes a saved copy that may be the only intact one."},
+    {.name = "ok-to-stop", .summary = "Check whether all volumes stay available if a server stops",
      .forms = {"NODE"}, .example = "server2",
      .run = [](const Place& p, const VerbLine& line) { return ok_to_stop(p, line["NODE"]); }},
     {.name = "hand-over", .summary = "Make another replica the primary of its set",
      .forms = {"NAME FROM [TO]"}, .example = "vol server1:/data/vol", .run = hand_over,
      .note = "FROM and TO are HOST:/PATH."},
-    {.name = "min-in-sync", .summary = "Serve with one copy until the other replicas are back",
+    {.name = "min-in-sync", .summary = "Keep serving from one replica until the others return",
      .forms = {"NAME 1"}, .example = "vol 1", .run = lower_min_in_sync,
-     .note = "The option cluster.min-in-sync sets other values."},
-    {.name = "promote", .summary = "Revive a set from one replica, which can lose data",
+     .note = "For other values, set the option cluster.min-in-sync."},
+    {.name = "promote", .summary = "Recover a replica set from one replica; this can lose data",
      .forms = {"NAME BRICK force"}, .example = "vol server1:/data/vol force", .run = promote_replica,
      .add_flags = add_force_flag,
-     .force = "discards every change that this replica lacks, even if fsync had succeeded.",
+     .force = "discards every change that this replica is missing, even if fsync had succeeded.",
      .tolerated = {"NAME BRICK [force] --force"}},
   };
 }
@@ -445,8 +458,8 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
   add_verbs(volume, chosen, place, inspection_verbs(), "Inspect");
   for (const auto verbs : {option_verbs, quota_verbs}) add_verbs(volume, chosen, place, verbs(), "Configure");
   add_verbs(volume, chosen, place, brick_verbs(), "Grow, shrink and replace");
-  add_verbs(volume, chosen, place, replica_verbs(), "Look after replicas");
-  add_verbs(volume, chosen, place, client_verbs(), "Admit clients");
+  add_verbs(volume, chosen, place, replica_verbs(), "Manage replicas");
+  add_verbs(volume, chosen, place, client_verbs(), "Manage client access");
   for (const Elsewhere& elsewhere : kElsewhere) {
     const auto refuse = [elsewhere](const VerbLine&) -> Explained<Report> {
       return explain(std::string("volume ") + elsewhere.verb + ": " + elsewhere.sentence + ".");

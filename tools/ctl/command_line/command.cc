@@ -101,7 +101,8 @@ Place place_from_environment() {
 std::optional<int> print_special_xml(const CLI::App& app, const CLI::App& verb, const Place& place) {
   const Arguments words = parsed_words(app);
   if (words[0] == "events" || words[0] == "top" || words[0] == "dashboard")
-    return print(wrong_line("`" + words[0] + "` prints a stream, and has no --xml. Use --json."), Format::kXml);
+    return print(wrong_line("`" + words[0] + "` prints a stream, and does not support --xml. Use --json."),
+                 Format::kXml);
   const CLI::Option* watch = verb.get_option_no_throw("--watch");
   if (!gluster::is_query(words) || (watch && *watch)) return std::nullopt;
   return print(gluster::query_as_xml(words, place, run_verb), Format::kText);
@@ -123,7 +124,7 @@ int run_voldctl(std::vector<std::string> words) {
       ->envname("VOLDFS_CONF_DIR");
   std::string mode = "interactive";
   const auto script = std::make_shared<bool>(false);
-  app.add_option("--mode", mode, "With script, answer every question with yes")
+  app.add_option("--mode", mode, "`script` answers yes to every question (default: interactive)")
       ->type_name("MODE")
       ->check(CLI::IsMember({"script", "interactive"}));
   app.add_flag("-y,--yes", *script, "The same as --mode=script");
@@ -137,7 +138,7 @@ int run_voldctl(std::vector<std::string> words) {
       ->type_name("DIR")
       ->envname("VOLDFS_STATE_DIR");
   std::string remote_host;
-  app.add_option("--remote-host", remote_host, "Send the command to another node; needs the cluster's secret")
+  app.add_option("--remote-host", remote_host, "Run the command on another server; requires the cluster's secret")
       ->type_name("HOST[:PORT]");
   add_cluster_commands(app, chosen, place);
   add_volume_commands(app, chosen, place);
@@ -164,7 +165,7 @@ int run_voldctl(std::vector<std::string> words) {
   place->json = format != Format::kText;
   place->conf_dir = *conf_dir;
   if (!remote_host.empty() && (app.got_subcommand("map") || app.got_subcommand("brick")))
-    return print(wrong_line("`map` and `brick` are of this machine alone, and ask no --remote-host."), format);
+    return print(wrong_line("`map` and `brick` work only locally, and cannot be used with --remote-host."), format);
   if (!remote_host.empty()) {
     const auto found = find_remote(*place, remote_host);
     if (!found && !is_this_machine(remote_host)) return print(explain(found.error()), format);
@@ -177,7 +178,7 @@ int run_voldctl(std::vector<std::string> words) {
   try {
     return print(chosen.action(), format);
   } catch (const std::exception& error) {  // what another program answered or wrote is not as it should be
-    return print(explain("An answer or a file could not be used: " + cause_of(error) + "."), format);
+    return print(explain("A reply or a file has unexpected content: " + cause_of(error) + "."), format);
   }
 }
 

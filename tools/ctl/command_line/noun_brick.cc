@@ -35,13 +35,15 @@ Explained<Report> init(const InitArguments& arguments) {
   if (!arguments.brick.empty()) {
     const auto id = Id::parse(arguments.brick);
     if (!id)
-      return explain("\"" + arguments.brick + "\" is not a brick's id: 32 hexadecimal digits, see `voldctl map show`.");
+      return explain("\"" + arguments.brick +
+                     "\" is not a brick id, which has 32 hexadecimal digits. To list the ids, run `voldctl map show`.");
     options.brick = *id;
   }
   if (!arguments.replica.empty()) {
     options.replica = Id::parse(arguments.replica).value_or(Id{});
     if (options.replica.is_none())
-      return explain(quote_for_message(arguments.replica) + " is not a replica's id: see `voldctl map show`.");
+      return explain(quote_for_message(arguments.replica) +
+                     " is not a replica id. To list the ids, run `voldctl map show`.");
   }
   if (arguments.first_replica || names_replica(options)) return init_replica(options, arguments.first_replica);
   // An empty brick of a volume that has files is one whose disk is lost.
@@ -53,21 +55,21 @@ Explained<Report> init(const InitArguments& arguments) {
   if (options.is_lost)
     if (auto taken = take_over(options.path, *found->root); !taken) return explain(taken.error());
   if (auto made = store::Store::init(options); !made) return explain(made.error());
-  std::string text = options.path + " is a brick now.\n";
+  std::string text = options.path + " is now a brick.\n";
   if (options.is_lost)
     text +=
-        "The volume has files already. Once this brick serves, it gets back what the others know of its directories "
-        "and names; files that were on its disk are lost.\n";
+        "The volume already has files, so this brick replaces a lost disk. When it starts, it recovers its directories "
+        "and names from the other bricks, as far as possible. The files that were on the old disk are lost.\n";
   if (found->is_guess)
     text +=
-        "No other brick of the volume answers, so that it counts as a new one. If the volume has files already, do "
-        "not serve it: remove " +
-        options.path + "/.voldfs, start the other bricks, and make it a brick again.\n";
+        "No other brick responds, so the volume is assumed to be new. If it already has files, do not start this "
+        "brick. Instead, remove " +
+        options.path + "/.voldfs, start the other bricks, and run this command again.\n";
   return Report{std::move(text), {{"path", options.path}, {"map", options.map_file}, {"lost", options.is_lost}}};
 }
 
 Explained<Report> start(const std::string& conf_dir, const std::string& which, bool quiet) {
-  const Progress progress(quiet, [&] { return "brick start: waiting until " + which + " is served"; });
+  const Progress progress(quiet, [&] { return "brick start: waiting until " + which + " is online"; });
   return start_brick(conf_dir, which);
 }
 
@@ -75,7 +77,7 @@ Explained<Report> start(const std::string& conf_dir, const std::string& which, b
 Explained<GlusterfsRemains> find_remains(const std::string& path, bool quiet, uint64_t& names) {
   std::atomic<uint64_t> seen = 0;
   const Progress progress(
-      quiet, [&] { return "brick clean-glusterfs: looking, " + std::to_string(seen.load()) + " names so far"; });
+      quiet, [&] { return "brick clean-glusterfs: scanning, " + std::to_string(seen.load()) + " entries so far"; });
   auto found = find_glusterfs(path, &seen);
   names = seen.load();
   return found;
@@ -95,11 +97,11 @@ std::string cautions_about(const std::string& path, const GlusterfsRemains& rema
   std::string text;
   if (remains.is_replica)
     text +=
-        "This is a replica. Adopt only one of each set, and only if `gluster volume heal VOLUME "
-        "info` listed nothing for any of them: a replica cannot tell that it is behind.\n";
+        "This brick is a replica. Adopt only one brick of each replica set, and only if `gluster volume heal VOLUME "
+        "info` listed no entries for any of them. This command cannot detect an outdated replica.\n";
   if (remains.other_times != 0)
-    text += "Files and directories that take the modification time which GlusterFS has recorded: " +
-            std::to_string(remains.other_times) + ". If features.ctime was turned off, see voldctl(8).\n";
+    text += "Files and directories whose modification time is set to the one that GlusterFS recorded: " +
+            std::to_string(remains.other_times) + ". If features.ctime was disabled, see voldctl(8).\n";
   return text + restoring_commands(path, remains.quotas);
 }
 
@@ -123,22 +125,24 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
     return made;
   };
   if (found->links + found->attributed == 0 && !found->has_store)
-    return report(*found, path + " has nothing of GlusterFS.\n");
+    return report(*found, path + " contains no GlusterFS metadata.\n");
   const std::string caution = cautions_about(path, *found);
   if (!script &&
-      !ask("This removes from " + path + " what GlusterFS has put beside the files: " + std::to_string(found->links) +
-           " empty files that lead to other bricks, the attributes of " + std::to_string(found->attributed) +
-           " files and directories, and .glusterfs. GlusterFS cannot serve it any more. The files stay.\n" +
+      !ask("This removes the GlusterFS metadata from " + path + ": " + std::to_string(found->links) +
+           " link files that point to other bricks, the extended attributes of " + std::to_string(found->attributed) +
+           " files and directories, and .glusterfs. Your files are kept, but GlusterFS will no longer be able to serve "
+           "this brick.\n" +
            caution + "Do you want to continue?"))
-    return explain("brick clean-glusterfs: nothing was changed. In scripts: --mode=script, or -y.");
+    return explain("brick clean-glusterfs: nothing was changed. To skip the question, use -y or --mode=script.");
   const auto removed = remove_remains(path, quiet, names);
-  if (!removed) return explain("brick clean-glusterfs: cut off, do it again: " + removed.error());
-  std::string text = path + " has plain files now: " + std::to_string(removed->links) +
-                     " links to other bricks were removed, and the attributes of " +
-                     std::to_string(removed->attributed) + " files and directories.\n";
+  if (!removed)
+    return explain("brick clean-glusterfs: the cleanup is incomplete: " + removed.error() + " Run the command again.");
+  std::string text = path + " now contains plain files. Removed " + std::to_string(removed->links) +
+                     " link files, and the GlusterFS attributes of " + std::to_string(removed->attributed) +
+                     " files and directories.\n";
   if (!removed->nameless.empty())
-    text += "Files that had no name but in .glusterfs: " + std::to_string(removed->nameless.size()) + ". They are in " +
-            path + "/" + kNameless + ": check whether anybody misses them.\n";
+    text += "Files that existed only in .glusterfs: " + std::to_string(removed->nameless.size()) +
+            ". They were moved to " + path + "/" + kNameless + "; check whether you still need them.\n";
   return report(*removed, script ? text + caution : text);
 }
 
@@ -148,21 +152,21 @@ void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<con
                         const std::shared_ptr<const bool>& script, const std::shared_ptr<const bool>& quiet) {
   const auto arguments = std::make_shared<InitArguments>();
   const auto init_flags = [=](CLI::App& verb) {
-    verb.add_option("--path", arguments->path, "The directory")->required()->type_name("DIR");
-    verb.add_option("--map", arguments->map, "The volume's map; its secret is FILE.secret")
+    verb.add_option("--path", arguments->path, "Directory of the brick")->required()->type_name("DIR");
+    verb.add_option("--map", arguments->map, "Volume map file; the secret is read from FILE.secret")
         ->required()
         ->type_name("FILE");
     verb.add_option("--brick", arguments->brick, "Id of the brick in the map (default: the one with this path)")
         ->type_name("ID");
     verb.add_option("--replica", arguments->replica, "Id of the replica in the map (default: the one with this path)")
         ->type_name("ID");
-    verb.add_flag("--first-replica", arguments->first_replica, "Begin a new replica set with this directory");
+    verb.add_flag("--first-replica", arguments->first_replica, "Start a new replica set with this directory");
   };
-  add_verbs(add_noun(app, "brick", "Manage the bricks of this machine", kLocalGroup), chosen, nullptr, {
-    {.name = "init", .summary = "Make a directory a brick, and adopt the files in it",
+  add_verbs(add_noun(app, "brick", "Manage the bricks of this server", kLocalGroup), chosen, nullptr, {
+    {.name = "init", .summary = "Initialize a directory as a brick, and adopt the files in it",
      .forms = {"--path=DIR --map=FILE"}, .example = "--path=/data/brick --map=vol.json",
      .run_locally = [=](const VerbLine&) { return init(*arguments); }, .add_flags = init_flags},
-    {.name = "start", .summary = "Start a brick of this machine without voldmgmt",
+    {.name = "start", .summary = "Start a local brick without voldmgmt",
      .forms = {"BRICK"}, .example = "/data/brick",
      .run_locally = [=](const VerbLine& line) { return start(*conf_dir, line["BRICK"], *quiet); },
      .note = "BRICK is the brick's directory or id."},

@@ -67,7 +67,7 @@ struct CreateArguments {
 
 Explained<Report> create(const CreateArguments& arguments) {
   const auto shape = dht::ReplicaShape::from_counts(arguments.replica, arguments.arbiter ? 1 : 0);
-  if (!shape) return wrong_line("map create: --arbiter needs --replica=3.");
+  if (!shape) return wrong_line("map create: --arbiter requires --replica=3.");
   NewVolume volume;
   volume.shape = *shape;
   volume.name = arguments.name;
@@ -83,7 +83,7 @@ Explained<Report> create(const CreateArguments& arguments) {
   if (auto written = write_map_and_secret(*map, arguments.out); !written) return explain(written.error());
   const std::string secret = arguments.out + ".secret";
   return Report{"Wrote " + arguments.out + " and " + secret +
-                    ". Both belong on every machine that has a brick or a mount of it.\n",
+                    ". Copy both files to every server and client of the volume.\n",
                 {{"map", arguments.out}, {"secret", secret}, {"volume", json::parse(map->to_json())}},
                 shape->size() == 2 ? dht::kTwoReplicasWarning : ""};
 }
@@ -103,7 +103,7 @@ Explained<Report> place(const PlaceArguments& arguments) {
   const auto map = read_map(arguments.map);
   if (!map) return explain(map.error());
   const auto dir = Id::parse(arguments.dir);
-  if (!dir) return explain("\"" + arguments.dir + "\" is not the id of a directory: 32 hexadecimal digits.");
+  if (!dir) return explain("\"" + arguments.dir + "\" is not a directory id, which has 32 hexadecimal digits.");
   const dht::Layout& layout = *dir == kRootId ? map->layouts.front() : map->newest_layout();  // the root keeps its own
   Report report;
   report.json = json::array();
@@ -130,7 +130,7 @@ void add_map_commands(CLI::App& app, Chosen& chosen) {
     verb.add_option("--unix-dir", create_arguments->unix_dir,
                      "Directory for the bricks' unix sockets; empty for none (default: /run/voldfs)")
         ->type_name("DIR");
-    verb.add_option("--replica", create_arguments->replica, "Number of bricks in a row that form a replica set")
+    verb.add_option("--replica", create_arguments->replica, "Number of consecutive bricks that form a replica set")
         ->check(CLI::Range(1, 3))
         ->type_name("N");
     verb.add_flag("--arbiter", create_arguments->arbiter, "Make the third brick of each set an arbiter");
@@ -140,7 +140,7 @@ void add_map_commands(CLI::App& app, Chosen& chosen) {
     verb.add_option("--dir", *dir, "Id of the directory (default: the root)")->type_name("ID");
   };
   add_verbs(add_noun(app, "map", "Create and read volume map files", kLocalGroup), chosen, nullptr, {
-    {.name = "create", .summary = "Create the map and the secret of a new volume",
+    {.name = "create", .summary = "Create the volume map and the secret of a new volume",
      .forms = {"--out=FILE NAME BRICK..."}, .example = "--out=vol.json vol 192.0.2.1:/data/brick",
      .run_locally = [=](const VerbLine& line) {
        create_arguments->name = line["NAME"];
@@ -148,13 +148,14 @@ void add_map_commands(CLI::App& app, Chosen& chosen) {
        return create(*create_arguments);
      },
      .add_flags = create_flags, .note = "BRICK is HOST:/PATH or HOST:/PATH:PORT.", .new_names = {"NAME", "BRICK"}},
-    {.name = "show", .summary = "Print a map",
+    {.name = "show", .summary = "Print a volume map",
      .forms = {"FILE"}, .example = "vol.json",
      .run_locally = [=](const VerbLine& line) { return show(line["FILE"]); }},
     {.name = "place", .summary = "Print the brick that each name hashes to",
      .forms = {"FILE NAME..."}, .example = "vol.json notes.txt",
      .run_locally = [=](const VerbLine& line) { return place({line["FILE"], *dir, line.all("NAME")}); },
-     .add_flags = place_flags, .note = "FILE is the map. Each NAME is a name in the directory.",
+     .add_flags = place_flags, .note = "FILE is the volume map. Each NAME is a file name in the directory that "
+                                       "--dir specifies.",
      .new_names = {"NAME"}},
   });
 }

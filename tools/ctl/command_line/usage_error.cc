@@ -40,7 +40,7 @@ std::string usage_error_text(const CLI::ParseError& error, const VerbPath& line,
   if (!line.word.empty()) {
     const std::string typed =
         line.at == &app ? "\"" + line.word + "\"" : "`" + line.at->get_name() + " " + line.word + "`";
-    return "There is no " + typed + "." + verb_hint(line) + see_help;
+    return "Unknown command " + typed + "." + verb_hint(line) + see_help;
   }
   if (line.at->get_require_subcommand_min() > 0) return "A command is missing." + see_help;
   const std::string help = line.at->help(line.path.substr(0, line.path.rfind(' ')));

@@ -24,7 +24,7 @@ Explained<CountedVolume> CountedVolume::read(const Place& place, const std::stri
     const status::Brick& live = reading->live(entry);
     counted.bricks.push_back({entry.at("id").get<std::string>(), host_and_path(serving_instance(entry, live)), live});
     if (counted.bricks.back().answers()) continue;
-    add_note(counted.report, "The counters of brick " + host_and_path(entry) + " are missing.");
+    add_note(counted.report, "The counters of brick " + host_and_path(entry) + " are not available.");
     counted.report.exit_code = kExitPartial;
     counted.report.json["about"]["complete"] = false;
   }

@@ -84,8 +84,8 @@ std::string activity_text(const Json& activity, size_t lines_max) {
 Explained<Report> live_top(const Place& place, const TopOptions& options) {
   using Seconds = std::chrono::duration<double>;
   if (!(options.interval_s >= kTopIntervalMinS && options.interval_s <= kTopIntervalMaxS) || options.count < 1)
-    return wrong_line(fmt::format("top: --interval takes {} to {} seconds, and --count at least 1.", kTopIntervalMinS,
-                                  kTopIntervalMaxS));
+    return wrong_line(fmt::format("top: --interval must be from {} to {} seconds, and --count must be at least 1.",
+                                  kTopIntervalMinS, kTopIntervalMaxS));
   // A reading has the time of its start: the bricks that answer do so long before a silent one is given up.
   auto before_at = std::chrono::steady_clock::now();
   auto before = read_for_top(place, options.volume);

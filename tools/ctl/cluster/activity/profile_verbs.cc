@@ -62,7 +62,7 @@ Json mark_of(const Json& marks, const CountedVolume::Brick& brick) {
 
 void show_profile(const CountedVolume::Brick& brick, const Json& mark, const VerbLine& line, Report& report) {
   Json entry = brick.heading();
-  report.text += "Brick: " + brick.name + (brick.answers() ? "\n" : "\nIt does not answer.\n\n");
+  report.text += "Brick: " + brick.name + (brick.answers() ? "\n" : "\nThe brick does not respond.\n\n");
   if (brick.answers() && !line.has("incremental")) {
     entry["cumulative"] = profile_since({}, brick.live);
     report.text += profile_text("Cumulative", entry["cumulative"]);
@@ -110,7 +110,7 @@ Explained<Report> profile(const Place& place, const VerbLine& line) {
   if (line.has("stop") || line.has("peek") || line.has("cumulative")) return report;
   if (const auto begun = begin_interval(path, *volume, marks, !shows); !begun) {
     if (!shows) return explain("volume profile: " + begun.error());
-    add_note(report, "No new interval has begun. " + begun.error());
+    add_note(report, "A new interval could not be started. " + begun.error());
     report.exit_code = kExitPartial;
   }
   return report;

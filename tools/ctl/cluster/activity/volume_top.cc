@@ -66,7 +66,7 @@ Json ranked_brick(const CountedVolume::Brick& brick, const RankingRequest& reque
 
 std::string ranked_brick_text(const Json& row, const Ranking& ranking) {
   std::string text = "Brick: " + row.at("brick").get<std::string>() + "\n";
-  if (!row.contains("calls")) return text + "It does not answer.\n\n";
+  if (!row.contains("calls")) return text + "The brick does not respond.\n\n";
   text += fmt::format("{}: {} calls, {:.0f} us each, {} at {}/s; open files: {}\n", ranking.operation,
                       row.at("calls").dump(), row.at("average_us").get<double>(), bytes_text(row.at("bytes")),
                       bytes_text(row.at("bytes_per_s")), row.at("open_files").dump());
@@ -82,7 +82,7 @@ std::string ranked_brick_text(const Json& row, const Ranking& ranking) {
 
 Explained<Report> volume_top(const Place& place, const VerbLine& line) {
   if (line.has("clear"))
-    return explain("volume top: the counters are never cleared. `voldctl top` shows the present rates.");
+    return explain("volume top: the counters cannot be cleared. To see the current rates, run `voldctl top`.");
   RankingRequest request{std::ranges::find(kRankings, line.keywords[0], &Ranking::word)};
   if (request.ranking == std::end(kRankings)) return line.misused();
   for (const std::string& count : line.all("N")) {

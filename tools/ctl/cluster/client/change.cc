@@ -31,7 +31,7 @@ class Interrupted {
     struct sigaction action {};
     action.sa_handler = [](int) {
       static constexpr char kText[] =
-          "\nvoldctl: Interrupted. The change goes on without this command: it happens, or not, on all nodes alike. ";
+          "\nvoldctl: Interrupted. The change may still take effect, either on all servers or on none. ";
       static_cast<void>(!::write(STDERR_FILENO, kText, sizeof kText - 1));
       static_cast<void>(!::write(STDERR_FILENO, which_, std::strlen(which_)));
       static_cast<void>(!::write(STDERR_FILENO, "\n", 1));
@@ -81,7 +81,7 @@ Explained<Json> change_by(const Place& place, const std::string& path, Json comm
     if (json.is_object() && !json.value("in_doubt", false)) {
       if (json.value("ok", false)) return json;
       if (cause != nullptr) *cause = cause_in_reply(json);
-      return explain(json.value("error", "voldmgmt refused it without a reason."));
+      return explain(json.value("error", "voldmgmt refused the change without giving a reason."));
     }
     // In doubt. It may be agreed on yet, and is not done twice; but without a majority that takes until there is one.
     command["again"] = true;
@@ -89,10 +89,11 @@ Explained<Json> change_by(const Place& place, const std::string& path, Json comm
     // One that has ended is waited for: it is started again. One that hangs is not.
     const bool hangs = !reply && !place.remote && daemon_runs(place) && !daemon_answers(place);
     if (i == kRetries || no_majority || hangs) {
-      const std::string trouble = json.is_object()
-                                      ? json.value("error", "")
-                                      : "voldmgmt does not answer: " + (reply ? "It says nothing." : reply.error()) +
-                                            " The change has happened, or happens yet, or not, on all nodes alike.";
+      const std::string trouble =
+          json.is_object()
+              ? json.value("error", "")
+              : "voldmgmt does not respond. " + (reply ? "Its reply was not valid." : reply.error()) +
+                    " The change may have been made or may still take effect, either on all servers or on none.";
       return explain(trouble + " " + which);
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200 << i));
@@ -103,13 +104,13 @@ std::string what_holds_up(const Place& place) {
   const auto reading = read_cluster(place, true, "");
   if (!reading || reading->from_files) return "waiting for voldmgmt on " + node_text(place);
   const std::string names = joined(reading->status->missing);
-  const std::string silent = names.empty() ? "" : "; these peers do not answer: " + names;
-  return (reading->quorum ? "waiting for the cluster's answer" : "waiting for the voters to agree on a leader") +
+  const std::string silent = names.empty() ? "" : "; these servers do not respond: " + names;
+  return (reading->quorum ? "waiting for the cluster to respond" : "waiting for the cluster to elect a leader") +
          silent;
 }
 
 std::string success_text(const Json& result) {
-  return result.value("already", false) ? "success: it was so already" : "success";
+  return result.value("already", false) ? "success: no change was needed" : "success";
 }
 
 bool confirm(const Place& place, const std::string& question) {
@@ -117,7 +118,7 @@ bool confirm(const Place& place, const std::string& question) {
 }
 
 tl::unexpected<std::string> declined(const std::string& verb) {
-  return explain(verb + ": nothing was changed. In scripts: --mode=script, or -y.");
+  return explain(verb + ": nothing was changed. To skip the question, use -y or --mode=script.");
 }
 
 }  // namespace voldfs::ctl

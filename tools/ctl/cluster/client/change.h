@@ -20,7 +20,7 @@ template <class Command>
 Explained<Json> change_cluster(const Place& place, const Command& command) {
   return change_cluster(place, mgmt::kRequestOp<Command>, status::written(command));
 }
-inline constexpr const char* kRepeatToLearn = "Given again, the command says which.";
+inline constexpr const char* kRepeatToLearn = "Run the command again to find out whether the change was made.";
 // The same for a change that has a path of its own; under the id that is in it, or a new one. `which`: a sentence that
 // tells users how to learn whether the change was made, if they interrupt it or no answer comes.
 Explained<Json> change_by(const Place& place, const std::string& path, Json command, int timeout_ms,

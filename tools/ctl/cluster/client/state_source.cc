@@ -129,7 +129,7 @@ status::Bricks ask_all(const Json& document, const Wanted& wanted) {
 Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std::string& trouble) {
   const auto volumes = left_volumes(place);
   if (volumes.empty())
-    return explain(trouble + ". Start voldmgmt, or ask another node. If this is a client, use a server instead.");
+    return explain(trouble + ". Start voldmgmt, or run the command on another server. It does not work on a client.");
   Reading reading;
   reading.from_files = reading.from_maps = true;
   reading.trouble = trouble;
@@ -160,12 +160,12 @@ Explained<Reading> read_files(const Place& place, const Wanted& wanted) {
   KeptState kept = read_kept_state(place);
   if (kept.error == EACCES)
     return explain(trouble + ", and " + place.state_dir +
-                   "/state.json can be read by root alone. Run voldctl as root.");
+                   "/state.json is readable only by root. Run voldctl as root.");
   if (kept.error != 0) trouble += ", and " + place.state_dir + "/state.json " + kept.trouble();
   if (kept.document.is_null()) return read_maps(place, wanted, trouble);
   Reading reading;
   reading.from_files = true;
-  if (kept.error != 0) reading.source = "its copy " + kept.path;
+  if (kept.error != 0) reading.source = "the copy in " + kept.path;
   reading.trouble = std::move(trouble);
   reading.self = kept.document.value("node", "");
   reading.state = std::move(kept.document.at("state"));  // of thousands of volumes every copy takes its time
@@ -209,8 +209,8 @@ Explained<void> find_remote(Place& place, const std::string& host) {
   const std::string file = place.conf_dir + "/secret";
   const auto secret = mgmt::load_secret(file);
   if (!secret)
-    return explain(secret.error() + " To ask " + host +
-                   " takes the cluster's secret: root has it on every node, and can copy that file to other machines.");
+    return explain(secret.error() + " Connecting to " + host +
+                   " requires the cluster's secret. As root, copy that file from any server of the cluster.");
   if (auto prepared = mgmt::Tls::prepare_openssl(); !prepared) return prepared;
   // Nobody is to come back to this end: its certificate is of no address.
   const auto tls = std::make_shared<const mgmt::Tls>(*secret, "voldctl", "0.0.0.0");
@@ -227,8 +227,8 @@ Explained<void> find_remote(Place& place, const std::string& host) {
     foreign |= verdict == mgmt::Tls::Other::Verdict::kForeign;
     if (trouble.empty()) trouble = reply.error();
   }
-  return explain(foreign ? host + " is a node of another cluster: it does not have the secret in " + file + "."
-                         : host + " does not answer. " + trouble);
+  return explain(foreign ? host + " belongs to another cluster: it does not use the secret in " + file + "."
+                         : host + " does not respond. " + trouble);
 }
 
 std::string KeptState::trouble() const {
@@ -246,15 +246,15 @@ KeptState read_kept_state(const Place& place) {
   return kept;
 }
 
-std::string node_text(const Place& place) { return place.remote ? place.remote->host : "this node"; }
+std::string node_text(const Place& place) { return place.remote ? place.remote->host : "this server"; }
 
 bool daemon_runs(const Place& place) { return look_for_daemon(place) == Daemon::kRuns; }
 
 std::string daemon_trouble(const Place& place) {
   const Daemon daemon = look_for_daemon(place);
-  return daemon == Daemon::kRuns      ? "voldmgmt on " + node_text(place) + " does not answer"
-         : daemon == Daemon::kForRoot ? "voldmgmt on this node answers root alone"
-                                      : "voldmgmt does not run on this node";
+  return daemon == Daemon::kRuns      ? "voldmgmt on " + node_text(place) + " does not respond"
+         : daemon == Daemon::kForRoot ? "voldmgmt on this server accepts commands only from root"
+                                      : "voldmgmt is not running on this server";
 }
 
 std::vector<std::string> Reading::unsure_bricks() const {
@@ -277,24 +277,26 @@ std::string Reading::note() const {
   if (complete()) return "";
   std::string text;
   if (from_maps) {
-    return trouble + ": this is from the maps of volumes that are left on this node, and there may be more volumes" +
-           (!status.has_value() ? "." : "; the bricks were asked themselves.");
+    return trouble + ". This output is based on the volume maps found on this server, so volumes may be missing." +
+           (!status.has_value() ? "" : " The bricks were queried directly.");
   }
   if (from_files) {
-    text = trouble + ": this is from " + source;
+    text = trouble + ". This output is based on " + source;
     if (age_ms >= 0) text += ", last changed " + age_text(age_ms) + " ago";
-    if (status.has_value()) text += "; the bricks were asked themselves";
+    if (status.has_value()) text += ". The bricks were queried directly";
     return text + ".";
   }
   if (!quorum) {
-    text = "This node has no contact with a majority of the cluster" +
-           (age_ms < 0 ? std::string(" since it started") : "; what it knows is " + age_text(age_ms) + " old") + ".";
+    text = "This server cannot reach a majority of the cluster" +
+           (age_ms < 0 ? std::string(", and has not reached one since it started")
+                       : ", so its information is " + age_text(age_ms) + " old") +
+           ".";
   }
   const auto add = [&](const char* what, const std::vector<std::string>& names) {
     if (!names.empty()) text += (text.empty() ? "" : " ") + std::string(what) + listed(names) + ".";
   };
-  if (status.has_value()) add("These peers do not answer: ", status->missing);
-  add("Nobody can say whether these bricks are up: ", unsure_bricks());
+  if (status.has_value()) add("These servers do not respond: ", status->missing);
+  add("These bricks do not respond, so their state is unknown: ", unsure_bricks());
   return text;
 }
 
@@ -398,7 +400,8 @@ Explained<Reading> read_peers(const Place& place, bool with_status) {
   if (reading && reading->from_maps)
     return explain(
         reading->trouble +
-        ". Only maps of volumes are left on this node, and tell nothing of this. Start voldmgmt, or ask another node.");
+        ". Only volume maps were found on this server, and they do not contain this information. Start voldmgmt, or "
+        "run the command on another server.");
   return reading;
 }
 
@@ -410,18 +413,18 @@ Explained<mgmt::HttpReply> call(const Place& place, const std::string& method, c
 
 static Explained<Json> parsed(const Explained<mgmt::HttpReply>& reply) {
   if (!reply) return explain(reply.error());
-  auto json = parse_json(reply->body, kStateJson, "The answer of voldmgmt");
+  auto json = parse_json(reply->body, kStateJson, "The reply from voldmgmt");
   if (!json) return json;
-  if (!json->is_object()) return explain("voldmgmt did not answer in JSON.");
+  if (!json->is_object()) return explain("The reply from voldmgmt is not a JSON object.");
   if (json->contains("error")) return explain(json->value("error", ""));
   return json;
 }
 
 std::string daemon_advice(const Place& place) {
   const Daemon daemon = look_for_daemon(place);
-  return daemon_trouble(place) + (daemon == Daemon::kRuns      ? ". Look into its log: journalctl -u voldmgmt."
+  return daemon_trouble(place) + (daemon == Daemon::kRuns      ? ". Check its log with `journalctl -u voldmgmt`."
                                   : daemon == Daemon::kForRoot ? ". Run voldctl as root."
-                                                               : ". Start it: systemctl start voldmgmt.");
+                                                               : ". Start it with `systemctl start voldmgmt`.");
 }
 
 bool daemon_answers(const Place& place) { return call(place, "GET", "/healthz", "", kReadTimeoutMs).has_value(); }
@@ -448,7 +451,7 @@ Explained<std::string> request_text(const Json& body) {
   const std::string* const invalid = find_invalid_text(body);
   if (!invalid) return body.dump();
   return explain("Nothing was changed: " + quote_for_message(mgmt::without_password(*invalid)) +
-                 " is not UTF-8. Names, paths and values of a cluster must be UTF-8.");
+                 " is not UTF-8. Names, paths and option values must be valid UTF-8.");
 }
 
 Explained<Json> post(const Place& place, const std::string& path, const Json& body, int timeout_ms) {

@@ -65,7 +65,7 @@ struct Reading {
   std::string self;  // id of this node
   bool from_files = false;
   bool from_maps = false;  // from_files too, and there is no state.json: what maps of volumes tell (left_maps.h)
-  std::string source = "its state directory";  // in a sentence: which files
+  std::string source = "the saved cluster state";  // in a sentence: which files
   std::string trouble;                         // why it is from files
   bool quorum = false;
   // Time since a majority was in contact; of files, since they were last changed, because nobody notes when they were

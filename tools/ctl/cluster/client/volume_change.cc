@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <chrono>
-#include <mutex>
 #include <thread>
 #include <fmt/format.h>
 
 #include "brick/base/clock.h"
+#include "brick/base/mutex.h"
 #include "brick/base/text/user_text.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"
@@ -62,17 +62,18 @@ Explained<Json> take_volumes(Reading& reading, const std::string& name) {
   Json& volumes = reading.state.at("volumes");
   if (name.empty() || name == "all") return std::move(volumes);
   if (!volumes.contains(name) && reading.from_maps)
-    return explain(reading.trouble + ", and no map of a volume " + name +
-                   " is left on this node. Start voldmgmt, or ask another node.");
+    return explain(reading.trouble + ", and this server has no volume map for " + name +
+                   ". Start voldmgmt, or run the command on another server.");
   if (!volumes.contains(name) && !reading.quorum)
-    return explain("Volume " + name + " does not exist, as far as is known here. " + reading.note());
+    return explain("Volume " + name + " does not exist, as far as this server knows. " + reading.note());
   if (!volumes.contains(name)) return explain(mgmt::no_volume(name));
   return Json{{name, std::move(volumes.at(name))}};
 }
 
 Explained<Json> take_one_volume(Reading& reading, const std::string& name) {
   if (name.empty() || name == "all")
-    return explain("Name one volume, not " + quote_for_message(name) + ". `voldctl volume list` lists them.");
+    return explain("Specify a single volume, not " + quote_for_message(name) +
+                   ". To list the volumes, run `voldctl volume list`.");
   return take_volumes(reading, name);
 }
 
@@ -83,18 +84,18 @@ Explained<void> keep_brick(Json& volumes, const std::string& name, const std::st
       kept.push_back(each);
   }
   if (kept.empty())
-    return explain("Volume " + name + " has no brick " + brick + ". To list its bricks: voldctl volume info " + name +
-                   ".");
+    return explain("Volume " + name + " has no brick " + brick + ". To list its bricks, run `voldctl volume info " +
+                   name + "`.");
   volumes[name]["map"]["bricks"] = std::move(kept);
   return {};
 }
 
 Json await_bricks(const Place& place, const std::string& verb, const std::string& name, bool online, size_t first,
                   size_t last) {
-  std::mutex mutex;
+  Mutex<LockLevel::kUnordered> mutex;
   std::string waiting_for;  // guarded by mutex
   const Progress progress(place.quiet(), [&] {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     return waiting_for;
   });
   const int64_t begun = boottime_ms();
@@ -108,7 +109,7 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
       // The daemon of a busy machine may not have answered in time, nor written the volume into its files.
       const bool is_late = (!reading || reading->from_files) && daemon_runs(place);
       if (is_late && boottime_ms() < begun + kBricksTimeoutMs) continue;
-      if (is_late) missing.push_back({{"brick", name}, {"trouble", "voldmgmt does not answer"}});
+      if (is_late) missing.push_back({{"brick", name}, {"trouble", "voldmgmt does not respond"}});
       return missing;
     }
     for (const Json& brick : instances_between(reading->state["volumes"][name].at("map"), first, last)) {
@@ -128,14 +129,14 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
     }
     if (missing.empty() || boottime_ms() > begun + (hopeless ? kTroubleTimeoutMs : kBricksTimeoutMs)) return missing;
     const size_t all = settled + missing.size();
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     waiting_for = fmt::format("volume {}: {}: {} of {} bricks are {}, waiting for {}", verb, name, settled, all,
-                              online ? "up" : "down", names);
+                              online ? "online" : "stopped", names);
   }
 }
 
 Report with_pending(Report report, const Json& pending, bool online) {
-  add_pending(report, pending, online ? "these bricks are not up yet:" : "these bricks are not known to be down yet:");
+  add_pending(report, pending, online ? "These bricks are not online yet:" : "These bricks may not have stopped yet:");
   return report;
 }
 
@@ -157,7 +158,7 @@ Explained<Json> change_volume(const Place& place, const char* op, const std::str
   auto result = change_cluster(place, op, status::written(request), &found);
   if (cause != nullptr) *cause = found;
   if (found.code != mgmt::kUnknownCommand) return result;
-  return explain("Nothing was changed: voldmgmt is older than this voldctl. Update it on all peers first.");
+  return explain("Nothing was changed: voldmgmt is older than this voldctl. Update voldfs on all servers first.");
 }
 
 }  // namespace voldfs::ctl

@@ -16,7 +16,8 @@ Explained<mgmt::VolumePtr> volume_with_secrets(const Reading& secrets, const std
   volume->secret = entry.value("secret", "");
   volume->servers_key = entry.value("servers_key", "");
   volume->previous = {entry.value("secret_before", ""), entry.value("rotation_ends", int64_t{0})};
-  if (volume->secret.empty()) return explain("This node does not have the volume's secret: ask another node.");
+  if (volume->secret.empty())
+    return explain("This server does not have the volume's secret. Run the command on another server.");
   return volume;
 }
 

@@ -34,9 +34,10 @@ Stragglers find_stragglers(const Reading& reading, const Json& volume, const Has
     const bool is_unmanaged = std::ranges::count(silent, brick.at("node").get<std::string>()) != 0;
     if (is_online && !ignores_rules && has_change(volume, live)) continue;
     if (!is_online && !*live.unsure && !is_unmanaged) continue;  // it gets the change when it starts
-    const char* trouble = ignores_rules  ? "it runs an older voldbrick; update and restart it"
-                          : is_unmanaged ? "its voldmgmt does not answer; the brick follows when that is back"
-                                         : "it has not confirmed the change";
+    const char* trouble =
+        ignores_rules  ? "it runs an older release of voldbrick; update and restart it"
+        : is_unmanaged ? "voldmgmt on its server does not respond; the brick gets the change when voldmgmt is back"
+                       : "it has not confirmed the change";
     found.pending.push_back({{"brick", host_and_path(brick)}, {"trouble", trouble}});
     found.may_follow |= !ignores_rules && !is_unmanaged;
   }
@@ -47,10 +48,11 @@ Stragglers find_stragglers(const Reading& reading, const Json& volume, const Has
 
 status::Bricks await_enforcement(const Place& place, const std::string& name, const HasChange& has_change,
                                  Report& report) {
-  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
+  const Progress progress(place.quiet(),
+                          [&] { return "volume " + name + ": waiting for the bricks to apply the change"; });
   const uint64_t version = report.json.at("result").at("version");
   status::Bricks bricks;
-  Stragglers late{Json::array({{{"brick", name}, {"trouble", "voldmgmt does not answer"}}}), true};
+  Stragglers late{Json::array({{{"brick", name}, {"trouble", "voldmgmt does not respond"}}}), true};
   for (const int64_t begun = boottime_ms();; std::this_thread::sleep_for(kEnforcementPoll)) {
     const auto reading = read_cluster(place, true, name);
     if (reading && !reading->from_files && reading->state.at("version") >= version) {
@@ -59,7 +61,7 @@ status::Bricks await_enforcement(const Place& place, const std::string& name, co
     }
     if (late.pending.empty() || boottime_ms() > begun + (late.may_follow ? kEnforcementMs : kEnforcementStuckMs)) break;
   }
-  add_pending(report, late.pending, "these bricks do not enforce the change yet:");
+  add_pending(report, late.pending, "These bricks do not enforce the change yet:");
   return bricks;
 }
 

@@ -61,7 +61,9 @@ bool requires_encryption(const OptionValues& options) {
 std::string encryption_warning(const Place& place, const std::string& name) {
   const auto reading = read_cluster(place, true, name);
   if (requires_encryption(stored_options(reading, name))) return "";
-  std::string warning = "Required encryption locks out the mounts and other programs that cannot encrypt.";
+  std::string warning =
+      "Once encryption is required, mounts and bricks running the first 0.1.0 release cannot connect, because they do "
+      "not support it.";
   const auto hosts = reading ? mgmt::older_mounts(reading->status->bricks) : std::set<std::string>();
   if (!hosts.empty()) warning += fmt::format(" Such mounts are connected from {}.", fmt::join(hosts, ", "));
   return warning + " Do you want to continue?";
@@ -86,9 +88,11 @@ void await_access_options(const Place& place, const std::string& name, Report& r
     if (*live.read_only) writable += *live.pinned_files;
   }
   if (writable != 0)
-    add_note(report, fmt::format("Mounts on the bricks' hosts have files open for writing by passthrough ({}). "
-                                 "These stay writable until they are closed.",
-                                 writable));
+    add_note(report,
+             fmt::format(
+                 "Mounts on the servers have files open for writing with passthrough ({} in total). These files stay "
+                 "writable until they are closed.",
+                 writable));
 }
 
 // A brick that cannot be protected is no failure of the command: it serves as before.
@@ -112,7 +116,7 @@ Explained<Json> set_with_soft_limit(const Place& place, const std::string& name,
   if (!former) return explain(former.error());
   auto result = set();
   if (result || !*former || apply_soft_limit(place, name, std::to_string(**former))) return result;
-  return explain(result.error() + " The quotas have the new soft limit all the same.");
+  return explain(result.error() + " However, the new soft limit has been applied to the quotas.");
 }
 
 }  // namespace
@@ -127,7 +131,10 @@ Explained<Report> set_options(const Place& place, const VerbLine& line) {
     if (!warning.empty() && !confirm(place, warning)) return declined("volume set");
   }
   if (!place.script && ::isatty(STDIN_FILENO) != 0 && locks_out_older_nodes(place, name, options) &&
-      !confirm(place, "After this change, an older voldmgmt cannot join this cluster. Do you want to continue?"))
+      !confirm(
+          place,
+          "After this change, servers running a release that lacks this option cannot join the cluster. Do you want "
+          "to continue?"))
     return declined("volume set");
   auto report = changed("set", name, set_with_soft_limit(place, name, options));
   if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
@@ -150,7 +157,7 @@ Explained<Report> reset_options(const Place& place, const VerbLine& line) {
   if (report && (all.contains(mgmt::kSoftLimitKey) || std::ranges::any_of(keys, is_soft_limit))) {
     const auto applied = apply_soft_limit(place, name, *mgmt::value_in_effect({}, mgmt::kSoftLimitKey));
     if (!applied) {
-      add_note(*report, "The default soft limit of the quotas is not reset. " + applied.error());
+      add_note(*report, "The default soft limit of the quotas could not be reset. " + applied.error());
       report->exit_code = kExitPartial;
     }
   }

@@ -58,14 +58,15 @@ std::vector<mgmt::QuotaStatus> quotas_at(mgmt::QuotaBricks& bricks, const std::v
 void add_quota_doubts(const mgmt::QuotaSurvey& survey, Report& report) {
   report.json.update({{"counting", survey.is_counting}, {"scanned", survey.scanned}, {"silent", survey.silent}});
   if (survey.is_counting)
-    add_note(report, fmt::format("The bricks are counting, and have read {} names.", survey.scanned));
+    add_note(report,
+             fmt::format("The bricks are still counting usage, and have scanned {} entries so far.", survey.scanned));
   const auto doubt = [&](const std::vector<std::string>& bricks, const char* what) {
     if (bricks.empty()) return;
     add_note(report, fmt::format("These bricks {}: {}.", what, joined(bricks)));
     report.exit_code = kExitPartial;
   };
-  doubt(survey.silent, "do not answer, and count as the others have last heard them");
-  doubt(survey.with_failures, "have files that they cannot count, which their logs name");
+  doubt(survey.silent, "do not respond, so their last known usage is included");
+  doubt(survey.with_failures, "could not count some files, which are listed in their logs");
 }
 
 }  // namespace

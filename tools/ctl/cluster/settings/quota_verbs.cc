@@ -21,8 +21,8 @@ constexpr int64_t kQuotaMapWaitMs = 15'000;
 constexpr int64_t kQuotaCountWaitMs = 2'000;  // a longer count goes on after the command
 constexpr std::chrono::milliseconds kQuotaPoll{50};
 constexpr const char* kQuotaLockOut =
-    "After this, no older voldmgmt can join the cluster, and no older voldbrick can serve the volume. "
-    "Do you want to continue?";
+    "After this change, servers running release 0.1.0 cannot join the cluster or serve this volume. The same applies "
+    "to 0.3.0 if all servers run 0.4.0 or later. Do you want to continue?";
 
 Explained<mgmt::Request> quota_fields(const VerbLine& line) {
   mgmt::Request fields{.action = OpenEnum<mgmt::QuotaAction>(line.keywords.at(0))};
@@ -34,7 +34,8 @@ Explained<mgmt::Request> quota_fields(const VerbLine& line) {
     size += " " + rest[0];
     rest.erase(rest.begin());
   }
-  if (rest.size() > 1) return explain("a size is one number and its unit, and only a percentage may follow it.");
+  if (rest.size() > 1)
+    return explain("too many arguments. Specify one size, such as 10GB, and optionally a percentage.");
   if (line.has("SIZE") || line.has("NUMBER")) {
     const auto limit = line.has("SIZE") ? parse_size(size) : parse_count(line["NUMBER"]);
     if (!limit) return explain(limit.error());
@@ -56,7 +57,7 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
   }
   auto fields = quota_fields(line);
   if (!fields) return wrong_line("volume quota: " + fields.error());
-  if (line.has("disable") && !confirm(place, "This removes all limits of the volume. Do you want to continue?"))
+  if (line.has("disable") && !confirm(place, "This removes all quota limits of the volume. Do you want to continue?"))
     return declined("volume quota");
   // Scripts that were written for GlusterFS expect no question.
   const bool locks_out = line.has("enable") || line.has("upgrade");
@@ -65,12 +66,13 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
   auto report = changed("quota", name, change_volume(place, kRequestOp<mgmt::ChangeQuota>, name, std::move(*fields)));
   if (!report) return report;
   if (const auto followed = follow_quota_action(place, name, line.keywords.at(0)); !followed) {
-    add_note(*report, "The volume's options may not have followed. Repeat the command. " + followed.error());
+    add_note(*report,
+             "The volume's quota options may not have been updated. Run the command again. " + followed.error());
     report->exit_code = kExitPartial;
   }
   const uint64_t map_version = report->json.at("result").at("map_version");
   if (const auto asked = await_quota_change(place, name, map_version, *report); !asked) {
-    add_note(*report, "It is not known whether the bricks have the change. " + asked.error());
+    add_note(*report, "It is not known whether the bricks have applied the change. " + asked.error());
     report->exit_code = kExitPartial;
   }
   return report;
@@ -79,7 +81,8 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
 }  // namespace
 
 Explained<void> await_quota_change(const Place& place, const std::string& name, uint64_t map_version, Report& report) {
-  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
+  const Progress progress(place.quiet(),
+                          [&] { return "volume " + name + ": waiting for the bricks to apply the change"; });
   const auto read = read_volume_with_secrets(place, name);
   if (!read) return explain(read.error());
   if (!(*read)->map.started) return {};
@@ -97,13 +100,14 @@ Explained<void> await_quota_change(const Place& place, const std::string& name, 
   }
   Json pending = Json::array();
   for (const std::string& brick : survey.silent)
-    pending.push_back({{"brick", brick}, {"trouble", "it does not answer"}});
+    pending.push_back({{"brick", brick}, {"trouble", "it does not respond"}});
   for (const std::string& brick : survey.with_older_map)
-    pending.push_back({{"brick", brick}, {"trouble", "it gets the change from its own voldmgmt"}});
-  add_pending(report, pending, "these bricks do not enforce the change yet:");
+    pending.push_back({{"brick", brick}, {"trouble", "it is waiting for the change from voldmgmt on its server"}});
+  add_pending(report, pending, "These bricks do not enforce the change yet:");
   report.json["counting"] = survey.is_counting;
   if (survey.is_counting)
-    add_note(report, "The bricks are counting. Their progress: voldctl volume quota " + name + " list");
+    add_note(report, "The bricks are still counting usage. To see their progress, run `voldctl volume quota " + name +
+                         " list`.");
   return {};
 }
 
@@ -115,9 +119,11 @@ std::vector<Verb> quota_verbs() {
                      "NAME list|list-objects [PATH...]", "NAME default-soft-limit PERCENT"},
            .example = "vol limit-usage /home/ada 10GB",
            .run = manage_quotas,
-           .note = "PATH begins at the root of the volume, and PERCENT is the soft limit.",
-           .details = "`enable` locks out servers before release 0.4.0, or before 0.3.0 if one runs that.\n"
-                      "`upgrade` lets quotas of 0.3.0 nest and stop counting holes, and locks out 0.3.0.\n",
+           .note = "PATH is relative to the root of the volume, and PERCENT is the soft limit.",
+           .details = "After `enable`, servers running release 0.1.0 cannot join the cluster. The same\n"
+                      "applies to 0.3.0 if all servers run 0.4.0 or later.\n"
+                      "`upgrade` converts quotas created by 0.3.0, so that they can be nested and do\n"
+                      "not count holes in sparse files. Servers running 0.3.0 then cannot join.\n",
            .tolerated = {"NAME limit-usage PATH SIZE PERCENT PERCENT"}}};
 }
 

@@ -31,28 +31,33 @@ std::optional<int64_t> parse_period_s(const std::string& text) {
 
 Explained<Report> begin_rotation(const Place& place, const std::string& name, mgmt::Request fields) {
   const bool has_older = runs_older_programs(place);
-  if (!confirm(place,
-               fmt::format("Every client needs the new secret before the period ends{}. Do you want to continue?",
-                           has_older ? ", and mounts of older releases must then be mounted again" : "")))
+  if (!confirm(
+          place,
+          fmt::format("Every client needs the new secret before the previous one expires{}. Do you want to continue?",
+                      has_older ? ", and clients running the first 0.1.0 release must then remount the volume" : "")))
     return declined("volume rotate-secret");
   auto report =
       changed("rotate-secret", name, change_volume(place, kRequestOp<mgmt::RotateSecret>, name, std::move(fields)));
   if (!report) return report;
   const Json result = report->json.at("result");
   report->text += result.contains("rotation_ends")
-                      ? "The previous secret counts until " + time_text(result.at("rotation_ends")) + " UTC.\n"
-                      : "The previous secret counts no more.\n";
-  report->text +=
-      fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} on each client.\n", name);
+                      ? "The previous secret is valid until " + time_text(result.at("rotation_ends")) + " UTC.\n"
+                      : "The previous secret is no longer valid.\n";
+  report->text += fmt::format(
+      "Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} on each client, and run `voldctl "
+      "backup FILE`.\n",
+      name);
   if (has_older)
-    report->text += "On a client with an older release, do that only when the period has ended, and mount again.\n";
-  report->text += "Make a new backup: voldctl backup FILE\n";
+    report->text +=
+        "On clients running the first 0.1.0 release, wait until the previous secret has expired, then replace it "
+        "and remount.\n";
   const auto has_secret = [&](const Json&, const status::Brick& live) {
     return Json(*live.secret_id) == result.at("secret_id");
   };
   if (const auto hosts = mgmt::older_mounts(await_enforcement(place, name, has_secret, *report)); !hosts.empty())
-    add_note(*report, fmt::format("Mounts of older releases must be mounted again when the period ends, on {}.",
-                                  fmt::join(hosts, ", ")));
+    add_note(*report,
+             fmt::format("These clients run an older release, and must remount when the previous secret expires: {}.",
+                         fmt::join(hosts, ", ")));
   return report;
 }
 
@@ -64,7 +69,8 @@ Json bricks_behind(const Reading& reading, const Json& volume, const std::string
     if (!volume.value("started", false)) continue;
     const status::Brick& live = reading.live(brick);
     if (*live.unsure || live.secret_id.held.value_or(id) != id)
-      behind.push_back({{"brick", host_and_path(brick)}, {"trouble", "it gets the secret from its own voldmgmt"}});
+      behind.push_back(
+          {{"brick", host_and_path(brick)}, {"trouble", "it is waiting for the secret from voldmgmt on its server"}});
   }
   return behind;
 }
@@ -86,18 +92,18 @@ Explained<Report> rotation_status(const Place& place, const std::string& name) {
   if (!secrets) return explain(secrets.error());
   const std::string secret = secrets->state.at("volumes").value(name, Json::object()).value("secret", "");
   const Json behind = bricks_behind(*reading, volumes->at(name), secret);
-  add_pending(report, behind, "these bricks are not known to have the current secret:");
+  add_pending(report, behind, "These bricks may not have the current secret yet:");
   if (!behind.empty()) {
-    report.text = "An earlier secret of volume " + name + " may still count.\n";
+    report.text = "An earlier secret of volume " + name + " may still be valid.\n";
     return report;
   }
   if (ends == 0) {
-    report.text = "Volume " + name + " has one secret.\n";
+    report.text = "Volume " + name + " accepts only its current secret.\n";
     return report;
   }
-  report.text = fmt::format("The previous secret of volume {} counts until {} UTC.\n", name, time_text(ends));
+  report.text = fmt::format("The previous secret of volume {} is valid until {} UTC.\n", name, time_text(ends));
   report.text +=
-      hosts.empty() ? "No mount uses it.\n" : fmt::format("Mounts still use it, on {}.\n", fmt::join(hosts, ", "));
+      hosts.empty() ? "No mount uses it.\n" : fmt::format("The mounts on {} still use it.\n", fmt::join(hosts, ", "));
   return report;
 }
 
@@ -106,10 +112,13 @@ Explained<Report> finish_rotation(const Place& place, const std::string& name) {
   if (!status) return explain("volume rotate-secret: " + status.error());
   const auto hosts = status->json.at("previous_secret_hosts").get<Arguments>();
   const std::string warning =
-      fmt::format("The mounts on {} are shut out until they have the new secret.", fmt::join(hosts, ", "));
+      fmt::format("The mounts on {} lose access until they have the new secret.", fmt::join(hosts, ", "));
   if (!hosts.empty() && !confirm(place, warning + " Do you want to continue?")) return declined("volume rotate-secret");
   if (!status->json.at("pending").empty() &&
-      !confirm(place, "Some bricks may lack the new secret, and their mounts are not known. Do you want to continue?"))
+      !confirm(
+          place,
+          "Some bricks may not have the new secret yet, and their mounts may still use the previous one. Do you want "
+          "to continue?"))
     return declined("volume rotate-secret");
   auto report = changed("rotate-secret", name, change_volume(place, kRequestOp<mgmt::RotateSecretFinish>, name, {}));
   if (!report) return report;
@@ -133,7 +142,7 @@ Explained<Report> rotate_secret(const Place& place, const VerbLine& line) {
     const auto seconds = parse_period_s(line["--period"]);
     if (!seconds)
       return wrong_line("volume rotate-secret: " + quote_for_message(line["--period"]) +
-                        " is not a period. Give 0, or a whole number and s, m, h or d, as in 12h.");
+                        " is not a period. Specify 0, or a whole number followed by s, m, h or d, as in 12h.");
     fields.period_s = *seconds;
   }
   return begin_rotation(place, name, std::move(fields));

@@ -34,7 +34,7 @@ std::vector<Table::Cell> mover_row(const dht::Task& task, const MoverStatus& mov
 
 std::string waiting_text(const MoverStatus& mover) {
   std::string text;
-  if (mover.unclean) text += "  The brick is being scrubbed, after a crash or the loss of its disk.\n";
+  if (mover.unclean) text += "  The brick is running a name check (scrub) after a crash or the loss of its disk.\n";
   for (const status::Waiting& waiting : mover.waiting) text += "  " + mgmt::describe(waiting) + "\n";
   if (mover.waiting_count > mover.waiting.size())
     text += "  and " + std::to_string(mover.waiting_count - mover.waiting.size()) + " more\n";

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
-#include <mutex>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/base/text/user_text.h"
 #include "dht/snapshot/control.h"
 #include "mgmt/host/older_programs.h"
@@ -56,7 +56,7 @@ struct TaskVerb {
   }
   tl::unexpected<std::string> no_brick(const std::string& text) const {
     return failed("Volume " + name + " has no brick " + quote_for_message(text) +
-                  ". To list its bricks: voldctl volume info " + name + ".");
+                  ". To list its bricks, run `voldctl volume info " + name + "`.");
   }
   Explained<LiveVolume> read() const {
     auto reading = read_cluster(place, true, name);
@@ -73,9 +73,9 @@ struct TaskVerb {
 
 std::string loss_warning(const LiveVolume& live, const Arguments& bricks) {
   return "The files that are stored on " + joined(bricks, " ") +
-         " will be LOST to the volume. Its directories, and all files on other bricks, stay. The old disk cannot serve "
-         "the volume again; if it comes back, copy its files in through a mount." +
-         (live.has_snapshots() ? " The snapshots that need it will be BROKEN for good." : "");
+         " will be LOST. The volume's directories and all files on other bricks are kept. The old disk cannot rejoin "
+         "the volume. If it becomes readable again, copy its files in through a mount." +
+         (live.has_snapshots() ? " Snapshots that depend on that disk will be permanently BROKEN." : "");
 }
 
 // Makes the change, after the user has agreed to `warning`. In a script the warning becomes the note.
@@ -98,20 +98,20 @@ Explained<Report> start_task(const TaskVerb& verb, const LiveVolume& live, const
                                  loss + (loss.empty() || lockout.empty() ? "" : "\n") + lockout);
   if (!report) return report;
   const Json& result = report->json.at("result");
-  report->text +=
-      "ID: " + result.value("task", "") + "\nTo follow it: voldctl volume rebalance " + verb.name + " status --watch\n";
+  report->text += "ID: " + result.value("task", "") + "\nTo watch the progress, run: voldctl volume rebalance " +
+                  verb.name + " status --watch\n";
   if (!result.contains("leaving")) return report;
   const std::string leaving = joined(result.at("leaving"), " ");
   if (!loss.empty())
-    report->text += "An empty stand-in rebuilds the directories and hands them over: " + leaving + "\n";
+    report->text +=
+        "A temporary empty brick rebuilds the directories and moves them to the other bricks: " + leaving + "\n";
   const bool has_others = result.contains("lost") && result.at("lost").size() < result.at("leaving").size();
-  report->text += finishes && !has_others
-                      ? "The removal is committed by itself when it is completed.\n"
-                      : "When it is completed: voldctl volume remove-brick " + verb.name + " " + leaving + " commit\n";
+  report->text += finishes && !has_others ? "The removal is committed automatically when it has completed.\n"
+                                          : "When it has completed, run: voldctl volume remove-brick " + verb.name +
+                                                " " + leaving + " commit\n";
   if (loss.empty() && live.has_snapshots())
     add_note(*report,
-             "Snapshots do not move. Those that need " + leaving +
-                 " must be deleted before the commit. Those that are taken when the removal is completed can stay.");
+             "Snapshots are not moved. Those that depend on " + leaving + " must be deleted before the commit.");
   return report;
 }
 
@@ -130,18 +130,19 @@ Explained<void> check_removal(const TaskVerb& verb, const LiveVolume& live, cons
     const Json* brick = live.brick_named(text);
     if (!brick) return verb.no_brick(text);
     if (map.at("task").value("running", false) && state_in(*brick) != dht::BrickState::kLeaving)
-      return verb.failed("Brick " + text + " is not leaving. The task that runs: voldctl volume status " + verb.name +
-                         " tasks.");
+      return verb.failed("Brick " + text +
+                         " is not being removed. To see the current task, run `voldctl volume status " + verb.name +
+                         " tasks`.");
   }
   return {};
 }
 
 // `leaving`: the bricks that the task must be removing. Empty: any task will do.
 Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool watch) {
-  std::mutex mutex;
+  Mutex<LockLevel::kUnordered> mutex;
   std::string bar;  // guarded by mutex
   const Progress progress(!watch || verb.place.quiet(), [&] {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     return bar;
   });
   for (;; std::this_thread::sleep_for(kWatchPeriod)) {
@@ -153,7 +154,7 @@ Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool
     const auto status = task_of(live->volume, live->bricks);
     if (!status) return verb.failed("Rebalance not started for volume " + verb.name + ".");
     if (watch && is_under_way(*status, *live) && live->is_started()) {
-      const std::lock_guard lock(mutex);
+      const MutexLock lock(mutex);
       bar = task_progress_text(*status);
       continue;
     }
@@ -163,8 +164,8 @@ Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool
     const bool is_paused = status->task.running && !live->is_started();
     if (is_paused || (watch && status->state() == mgmt::TaskState::kStopped)) {
       report.note += (report.note.empty() ? "" : " ") +
-                     std::string(is_paused ? "The volume is stopped. The task goes on when it is started."
-                                           : "The task was stopped before its end.");
+                     std::string(is_paused ? "The volume is stopped. The task resumes when the volume is started."
+                                           : "The task was stopped before it had completed.");
       report.exit_code = kExitPartial;
     }
     return report;
@@ -178,7 +179,8 @@ Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks,
   auto report = commit();
   while (cause.code == mgmt::kSearchUnfinished) report = commit();
   if (needing_snapshots != nullptr) *needing_snapshots = cause.snapshots;
-  if (report) report->text += "Nothing was erased. The removed directories hold no files of the volume any more.\n";
+  if (report)
+    report->text += "The removed brick directories no longer contain files of the volume. They were not erased.\n";
   return report;
 }
 
@@ -196,10 +198,10 @@ Explained<Report> commit_despite_snapshots(const TaskVerb& verb, const Arguments
     return declined("volume " + verb.title);
   for (const std::string& name : doomed) {
     if (const auto deleted = dht::delete_snapshot(**opened, name); !deleted)
-      return verb.failed("The deletion of snapshots has stopped at " + name + ". " + deleted.error());
+      return verb.failed("Snapshot " + name + " could not be deleted. " + deleted.error());
   }
   report = commit_removal(verb, bricks);
-  if (!report) return explain(report.error() + " But these snapshots have been deleted: " + names + ".");
+  if (!report) return explain(report.error() + " However, these snapshots have been deleted: " + names + ".");
   report->text += "Deleted snapshots: " + names + "\n";
   report->json["deleted_snapshots"] = doomed;
   return report;
@@ -210,9 +212,11 @@ Explained<Report> force_removal(const TaskVerb& verb, const LiveVolume& live, co
     const Json* brick = live.brick_named(text);
     if (!brick || is_gone(*brick)) return verb.no_brick(text);
     if (live.is_up(*brick))
-      return verb.failed("Nothing was changed: brick " + text +
-                         " is up, and `force` gives up the files of a dead one. To move them to the other bricks: " +
-                         "voldctl volume remove-brick " + verb.name + " " + joined(bricks, " ") + " start.");
+      return verb.failed(
+          "Nothing was changed: brick " + text +
+          " is online, and `force` is for failed bricks, whose files are lost. To move its files to the other bricks, "
+          "run `voldctl volume remove-brick " +
+          verb.name + " " + joined(bricks, " ") + " start`.");
   }
   return start_task(verb, live, kRequestOp<mgmt::RemoveBrickForce>, {.bricks = bricks}, loss_warning(live, bricks));
 }
@@ -231,7 +235,8 @@ Explained<Report> replace_at_once(const TaskVerb& verb, const LiveVolume& live, 
   auto report = change_if_agreed(verb, live, kRequestOp<mgmt::ReplaceBrickForce>, std::move(fields),
                                  loss_warning(live, {pair[0]}));
   if (!report) return report;
-  report->text += pair[1] + " gets back what the other bricks know of the directories and names of " + pair[0] + ".\n";
+  report->text += pair[1] + " will recover the directories and names of " + pair[0] +
+                  " from the other bricks, as far as possible.\n";
   const size_t ordinal = old->at("ordinal");
   return with_pending(std::move(*report), await_bricks(verb.place, verb.title, verb.name, true, ordinal, ordinal),
                       true);
@@ -248,9 +253,9 @@ std::string lockout_warning(const Json& volume, const status::Bricks& bricks) {
   }
   if (hosts.empty() && !mgmt::has_older_programs(bricks)) return "";
   std::string text =
-      "Once files can move, older releases of voldfs cannot use this volume any more. Their mounts wait or fail with "
-      "EIO. This cannot be undone.\n";
-  text += hosts.empty() ? "No mount that is connected now is too old." : "These mounts are too old; update them first:";
+      "Once files can move between bricks, clients running the first 0.1.0 release can no longer use this volume. "
+      "Their mounts hang or fail with EIO. This cannot be undone.\n";
+  text += hosts.empty() ? "None of the connected mounts is too old." : "These mounts are too old; update them first:";
   for (const auto& [id, host] : hosts) text += "\n  " + mgmt::printable(host + " (client " + id.substr(0, 8) + ")");
   return text;
 }
@@ -282,7 +287,7 @@ Explained<Report> remove_bricks(const Place& place, const VerbLine& line) {
     const bool keeps_count = (*shape)->size() == shape_in(live->volume.at("map")).size() && !(*shape)->is_plain();
     if (!keeps_count && action == "force") return remove_replicas(place, live->volume, **shape, bricks);
     if (!keeps_count)
-      return verb.failed("No files move when replicas are removed. Say `force`, and not `" + action + "`.");
+      return verb.failed("Removing replicas does not move any files. Use `force` instead of `" + action + "`.");
   }
   if (action == "status") return show_task(verb, bricks, line.has("--watch"));
   if (action == "stop") return verb.change(kRequestOp<mgmt::RemoveBrickStop>, {.bricks = bricks});
@@ -304,14 +309,15 @@ Explained<Report> replace_brick(const Place& place, const VerbLine& line) {
   const auto live = verb.read();
   if (live && !shape_in(live->volume.at("map")).is_plain()) {
     if (action == "start" || force) return replace_replica(place, verb.title, name, bricks, force);
-    return verb.failed("A replica is replaced in one step, by `start`. To follow it: voldctl volume heal " + name +
-                       " info.");
+    return verb.failed(
+        "A replica is replaced in one step, with `start`. To watch the progress, run `voldctl volume heal " + name +
+        " info`.");
   }
   if (action == "status") return show_task(verb, old, line.has("--watch"));
   if (action == "commit" && !force) return commit_removal(verb, old);
   if (action == "stop") {
     auto report = verb.change(kRequestOp<mgmt::RemoveBrickStop>, {.bricks = old});
-    if (report) report->text += "Both bricks stay in the volume. remove-brick takes one of them out.\n";
+    if (report) report->text += "Both bricks stay in the volume. To remove one of them, use remove-brick.\n";
     return report;
   }
   if (!live) return explain(live.error());
