@@ -52,9 +52,9 @@ void scan_journal(BrickScan& scan) {
   scan.committed_attempt = journal->attempt;
   for (const dht::MoverJournal::Phase& phase : journal->phases)
     for (const auto& [brick, steps] : phase) add_handed_over_files(steps, scan.committed_moves);
-  scan.find(
-      Severity::kPending, "mover", "/.voldfs/mover/journal",
-      "has the remaining steps of attempt " + journal->attempt.hex() + ". The mover completes it when the bricks run");
+  scan.find(Severity::kPending, "mover", "/.voldfs/mover/journal",
+            "contains the remaining steps of rebalance operation " + journal->attempt.hex() +
+                ". The rebalance completes it when the bricks are started");
 }
 
 void scan_holds(BrickScan& scan) {
@@ -67,8 +67,8 @@ void scan_holds(BrickScan& scan) {
   for (const store::HoldRecord& record : scan.holds) {
     const std::string mover = std::to_string(record.coordinator);
     scan.find(Severity::kPending, "mover", "/.voldfs/mover/holds." + mover,
-              "belongs to attempt " + record.attempt.hex() + ". The mover of brick " + mover +
-                  " ends it when the bricks run");
+              "belongs to rebalance operation " + record.attempt.hex() + ". The rebalance on brick " + mover +
+                  " finishes it when the bricks are started");
   }
 }
 
@@ -78,7 +78,8 @@ void scan_staging(BrickScan& scan, const std::string& mover) {
   if (!copies) note_unread_mover_file(scan, path, copies.error());
   else if (!copies->empty())
     scan.find(Severity::kPending, "mover", "/.voldfs/" + path,
-              "has copies of files. The mover of brick " + mover + " installs or removes them when the bricks run");
+              "contains copies of files that were being moved. The rebalance on brick " + mover +
+                  " installs or removes them when the bricks are started");
 }
 
 }  // namespace

@@ -55,57 +55,60 @@ class BrickCheck {
       if (::fstatat(scan_.dot.get(), name, &attr, AT_SYMLINK_NOFOLLOW) < 0) {
         error("secret", path, "is missing");
       } else if ((attr.st_mode & 07777) != 0600 || attr.st_uid != 0) {
-        error("secret", path, "can be read by others than root");
+        error("secret", path, "must be owned by root and have mode 0600");
       }
     }
     struct stat attr;
     if (::fstat(scan_.dot.get(), &attr) == 0 && (attr.st_mode & 077) != 0) {
-      error("secret", "/.voldfs", "can be entered by others than root");
+      error("secret", "/.voldfs", "is accessible to users other than root");
     }
   }
 
   void root() {
     const ScannedDirectory& root = scan_.root_directory();
-    if (root.id != kRootId) error("root-id", "/", "does not have the root's id");
-    if (root.record && root.record->parent != kRootId) error("record", "/", "its record's parent is not the root");
+    if (root.id != kRootId) error("root-id", "/", "does not have the id of the root directory");
+    if (root.record && root.record->parent != kRootId)
+      error("record", "/", "has a directory record whose parent is not the root");
   }
 
   // A record says what this brick is for the directory.
   void record(const ScannedDirectory& directory) {
     const std::string path = directory.path();
-    if (directory.bad_record) return error("record", path, "its record cannot be read");
+    if (directory.bad_record) return error("record", path, "has a directory record that cannot be read");
     if (!directory.record) {
-      if (!directory.id.is_none()) error("record", path, "has an id and no record");
+      if (!directory.id.is_none()) error("record", path, "has an id but no directory record");
       return;
     }
     const wire::DirRecord& record = *directory.record;
     const uint16_t own = scan_.identity.ordinal;
     const auto role = [&](uint8_t bit) { return (record.role & bit) != 0; };
     if (record.role == 0 || (record.role & ~kRoles) || (role(wire::kRoleOffHash) && !role(wire::kRoleHome)))
-      error("record", path, "its record has an impossible role");
+      error("record", path, "has a directory record with an invalid role");
     if (role(wire::kRoleSkeleton) && (record.role & ~(wire::kRoleSkeleton | wire::kRoleBackup))) {
-      error("record", path, "is a skeleton and something else at once");
+      error("record", path, "is marked as a skeleton (a placeholder in a path), but also has another role");
     }
     if (role(wire::kRoleHome) != (record.home == own))
-      error("record", path, "its record names another home than its role");
+      error("record", path, "has a directory record whose home brick contradicts its role");
     if (!has_fitting_backup_role(scan_, directory)) {
-      error("record", path, "its record names another backup than its role");
+      error("record", path, "has a directory record whose backup brick contradicts its role");
     }
     if (role(wire::kRoleHome) && role(wire::kRoleMember) != record.set.has(own)) {
-      error("set", path, "its set and its role do not agree on whether this brick is a member");
+      error("set", path, "has a directory record whose list of member bricks contradicts its role");
     }
     if (role(wire::kRoleHome) && directory.entry && record.parent != directory.entry->dir->id &&
         !is_held(directory.id)) {
-      error("record", path, "is at home, and lies in another directory than its record says");
+      error("record", path, "is on its home brick, but not in the parent directory that its record specifies");
     }
     if (directory.path_in_dot.starts_with("backup/") && record.role != wire::kRoleBackup)
-      error("backup", path, "lies among those that this brick is the backup of and nothing else");
+      error("backup", path, "is stored among the backup copies, but is not marked as only a backup");
     if (role(wire::kRoleFound)) {
-      if (record.epoch != 0) error("record", path, "is marked as found, and its epoch is not 0");
-      else find(Severity::kNote, "found", path, "was put here by hand, and no mount has met it yet");
+      if (record.epoch != 0) error("record", path, "is marked as found in the brick, but its layout epoch is not 0");
+      else
+        find(Severity::kNote, "found", path,
+             "was created directly in the brick, and has not been accessed through a mount yet");
     }
     if (record.state != wire::DirState::kLive) {
-      find(Severity::kPending, "state", path, "is being removed or moved, transaction " + record.txn.hex());
+      find(Severity::kPending, "state", path, "is being removed or moved by transaction " + record.txn.hex());
     }
   }
 
@@ -118,18 +121,18 @@ class BrickCheck {
 
   void entry(const ScannedEntry& entry) {
     const std::string path = entry.path();
-    if (entry.bad_id) error("id", path, "its id is not 16 bytes");
-    if (entry.bad_leaving) error("leaving", path, "its leaving mark cannot be read");
+    if (entry.bad_id) error("id", path, "has an id that is not 16 bytes long");
+    if (entry.bad_leaving) error("leaving", path, "has a `leaving` attribute that cannot be read");
     if (entry.leaving) {
       find(Severity::kPending, "leaving", path, "takes part in transaction " + entry.leaving->txn.hex());
     }
     if (entry.is_stub()) return stub(entry);
     if (S_ISREG(entry.mode) && (entry.mode & 07777) == store::kStubMode && entry.size == 0 && !entry.id) {
-      return error("stub", path, "looks like a link stub and leads nowhere");
+      return error("stub", path, "looks like a link stub, but has no target");
     }
     if (!entry.id && !entry.bad_id) without_id(entry, path);
     if (!entry.directory && entry.dir->record && !entry.dir->has_role(wire::kRoleMember)) {
-      error("membership", path, "lies in a directory that this brick is no member of");
+      error("membership", path, "is in a directory whose entries do not belong on this brick");
     }
   }
 
@@ -137,8 +140,9 @@ class BrickCheck {
   void without_id(const ScannedEntry& entry, const std::string& path) {
     const bool adopted = !entry.dir->record || entry.dir->record->epoch == 0;
     find(adopted ? Severity::kNote : Severity::kPending, "no-id", path,
-         adopted ? "was put here by hand and gets its id when it is met"
-                 : "has no id: put here by hand, or its creation was cut by a power failure");
+         adopted
+             ? "was created directly in the brick, and gets an id when a mount accesses it"
+             : "has no id. It was created directly in the brick, or its creation was interrupted by a power failure");
   }
 
   void stub(const ScannedEntry& entry) {
@@ -150,63 +154,64 @@ class BrickCheck {
     if (entry.id) error("stub", path, "is a link stub with an id of its own");
     if (entry.stub->state == wire::LinkState::kPending) {
       find(Severity::kPending, "stub-pending", path,
-           "belongs to transaction " + entry.stub->txn.hex() + ", which is not cleaned up");
+           "belongs to transaction " + entry.stub->txn.hex() + ", which has not been cleaned up");
     }
   }
 
   void uniqueness() {
     for (const auto& [id, directories] : scan_.directories_by_id) {
       for (size_t i = 1; i < directories.size(); ++i) {
-        error("id-twice", directories[i]->path(), "has the id of " + directories[0]->path());
+        error("id-twice", directories[i]->path(), "has the same id as " + directories[0]->path());
       }
       if (const ScannedEntry* object = scan_.object(id))
-        error("id-twice", object->path(), "has the id of the directory " + directories[0]->path());
+        error("id-twice", object->path(), "has the same id as the directory " + directories[0]->path());
     }
     const ScannedEntry* first = nullptr;  // with an id
     for (const ScannedEntry* entry : scan_.objects) {
       if (!first || first->id != entry->id) first = entry;
       if (entry->inode != first->inode)
-        error("id-twice", entry->path(), "has the id of " + first->path() + " and is another file");
+        error("id-twice", entry->path(), "has the same id as " + first->path() + ", but is a different file");
     }
   }
 
   void index() {
-    if (awaits_index_rebuild(scan_)) find(Severity::kNote, "index", "/.voldfs/index", "is rebuilt by the next primary");
+    if (awaits_index_rebuild(scan_))
+      find(Severity::kNote, "index", "/.voldfs/index", "will be rebuilt by the next primary");
     for (const IndexEntry& entry : compare_index(scan_)) {
       const std::string path = "/.voldfs/index/" + entry.id.hex().substr(0, 2) + "/" + entry.id.hex();
       if (entry.expected.empty()) {
-        find(Severity::kPending, "index", path, "leads to a directory that is gone");
+        find(Severity::kPending, "index", path, "points to a directory that no longer exists");
       } else if (entry.target.empty()) {
-        error("index", scan_.directory(entry.id)->path(), "is not in the index");
+        error("index", scan_.directory(entry.id)->path(), "is missing from the directory index");
       } else if (entry.target != entry.expected) {
-        error("index", path, "does not lead to " + scan_.directory(entry.id)->path());
+        error("index", path, "does not point to " + scan_.directory(entry.id)->path());
       }
     }
   }
 
   void leftovers() {
     if (auto names = names_in(scan_.dot.get(), "tmp"); names && !names->empty()) {
-      find(Severity::kPending, "tmp", "/.voldfs/tmp", "is not empty: something was being built");
+      find(Severity::kPending, "tmp", "/.voldfs/tmp", "contains temporary files of an interrupted operation");
     }
     for (const Id& id : scan_.transactions) {
       const std::string path = "txn/" + id.hex();
       const auto value = store::read_xattr_at(scan_.dot.get(), path.c_str(), store::kXattrTxn);
       if (value && store::decode_txn(*value))
-        find(Severity::kPending, "transaction", "/.voldfs/" + path, "is not finished");
-      else error("transaction", "/.voldfs/" + path, "cannot be read: what its names lead to stays in doubt");
+        find(Severity::kPending, "transaction", "/.voldfs/" + path, "is an unfinished transaction");
+      else error("transaction", "/.voldfs/" + path, "cannot be read, so the outcome of this transaction is unknown");
     }
     for (const Id& id : scan_.open) {
       const std::string path = "/.voldfs/open/" + id.hex();
       auto found = store::get_id_at(scan_.dot.get(), ("open/" + id.hex()).c_str());
       if (!found || *found != id) {
-        error("open", path, "is not the file that it is named for");
+        error("open", path, "does not have the id that its name indicates");
       } else {
-        find(Severity::kPending, "open", path, "has no name and was open when the brick stopped");
+        find(Severity::kPending, "open", path, "was deleted but still open when the brick stopped");
       }
     }
     for (const Id& id : scan_.tombs) {
       if (const auto* directory = scan_.directory(id)) {
-        error("tombstone", directory->path(), "is here, though its id has a tombstone");
+        error("tombstone", directory->path(), "exists, although its id is recorded as removed");
       }
     }
   }

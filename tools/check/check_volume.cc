@@ -68,17 +68,18 @@ class VolumeCheck {
   void identity(const BrickScan& scan) {
     const auto* entry = map_.brick(scan.identity.brick);
     if (scan.identity.volume != map_.volume) {
-      find(scan, Severity::kError, "volume", "/", "belongs to another volume than the map");
+      find(scan, Severity::kError, "volume", "/", "belongs to a different volume than the volume map");
     } else if (!entry) {
-      find(scan, Severity::kError, "volume", "/", "is not a brick of the map");
+      find(scan, Severity::kError, "volume", "/", "is not a brick in the volume map");
     } else if (entry->ordinal != scan.identity.ordinal) {
-      find(scan, Severity::kError, "volume", "/", "has another ordinal than in the map");
+      find(scan, Severity::kError, "volume", "/", "has a different brick number than in the volume map");
     } else if (entry->generation < scan.identity.generation) {
-      find(scan, Severity::kError, "volume", "/", "has taken the place of a lost disk, and the map is older than that");
+      find(scan, Severity::kError, "volume", "/",
+           "has replaced a lost disk, but the volume map predates the replacement");
     } else if (scan.identity.has_moves && !map_.task) {
       // The brick writes its identity before the map.
       find(scan, scan.map && scan.map->task ? Severity::kError : Severity::kPending, "volume", "/",
-           "has been given a task to rebalance, and the map is older than that");
+           "has taken part in a rebalance, but the volume map predates the rebalance");
     }
   }
 
@@ -86,7 +87,7 @@ class VolumeCheck {
     if (!directory.record) return;
     if (directory.record->epoch > map_.newest_layout().epoch()) {
       find(scan, Severity::kError, "record", directory.path(),
-           "its epoch " + std::to_string(directory.record->epoch) + " is newer than the map");
+           "has layout epoch " + std::to_string(directory.record->epoch) + ", which is newer than the volume map");
     }
     shadows(scan, directory);
     if (attempts_.holds(directory.id)) return;
@@ -101,8 +102,8 @@ class VolumeCheck {
     const uint32_t counted = count_subdirectories(scan, directory, placement_);
     if (counted != directory.record->subdirectories) {
       find(scan, Severity::kError, "subdirectories", directory.path(),
-           "counts " + std::to_string(directory.record->subdirectories) + " subdirectories and has " +
-               std::to_string(counted));
+           "has a recorded count of " + std::to_string(directory.record->subdirectories) +
+               " subdirectories, but contains " + std::to_string(counted));
     }
   }
 
@@ -111,7 +112,7 @@ class VolumeCheck {
         std::ranges::count_if(directory.entries, [&](const auto& entry) { return placement_.is_shadow(scan, *entry); });
     if (count != 0)
       find(scan, Severity::kNote, "shadow", directory.path(),
-           "has link stubs of another layout, which no mount sees: " + std::to_string(count));
+           "contains link stubs of another layout, which mounts do not show: " + std::to_string(count));
   }
 
   // A flip or a handover ends only when it has reached every member and the backup.
@@ -122,20 +123,23 @@ class VolumeCheck {
     const Severity severity = copy.has_role(wire::kRoleMember) ? unless_lost_ : Severity::kPending;
     if (current.epoch != record.epoch)
       find(scan, severity, "epoch", copy.path(),
-           "has epoch " + std::to_string(record.epoch) + ", and on another brick " + std::to_string(current.epoch));
+           "has layout epoch " + std::to_string(record.epoch) + ", but on another brick it has epoch " +
+               std::to_string(current.epoch));
     if (wire::age_of_record(current) != wire::age_of_record(record))
-      find(scan, severity, "generation", copy.path(), "has missed a change of the directory's home or backup");
+      find(scan, severity, "generation", copy.path(), "has missed a change of the directory's home or backup brick");
   }
 
   void gone_bricks(const BrickScan& scan, const ScannedDirectory& home) {
     if (is_gone_brick(map_, placement_.current(*home.record).backup))
-      find(scan, Severity::kNote, "backup", home.path(), "has no backup: that brick has been removed");
+      find(scan, Severity::kNote, "backup", home.path(),
+           "has no backup copy, because its backup brick has been removed");
     const dht::Layout* layout = placement_.layout_of(*home.record);
     const auto is_missed = [this](const dht::Target& target) {
       return target.weight != 0 && is_gone_brick(map_, target.ordinal);
     };
     if (layout && std::ranges::any_of(layout->targets(), is_missed))
-      find(scan, Severity::kError, "layout", home.path(), "places names on a brick that has been removed");
+      find(scan, Severity::kError, "layout", home.path(),
+           "has a layout that places files on a brick that has been removed");
   }
 
   // Home's record names the bricks that may hold names of the directory, and its backup.
@@ -146,11 +150,12 @@ class VolumeCheck {
       if (other == &scan) continue;
       const ScannedDirectory* copy = other->directory(home.id);
       if (record.set.has(ordinal) && !copy) {
-        find(scan, Severity::kNote, "set", home.path(), "may be on " + other->path + " too, which has not made it yet");
+        find(scan, Severity::kNote, "set", home.path(),
+             "may be on " + other->path + " too, but has not been created there yet");
       }
       if (record.backup == ordinal && (!copy || !copy->has_role(wire::kRoleBackup))) {
         find(scan, Severity::kPending, "backup", home.path(),
-             "has its backup on " + other->path + ", which does not hold it");
+             "should have a backup copy on " + other->path + ", but the copy is missing");
       }
     }
   }
@@ -167,22 +172,24 @@ class VolumeCheck {
       const bool is_former_backup = record.role == wire::kRoleBackup && record.backup != own;
       const Severity left_over = is_former_backup ? Severity::kNote : Severity::kPending;
       return find(scan, copy.has_role(wire::kRoleMember) ? Severity::kError : left_over, "no-home", path,
-                  at_home ? "is a copy of a directory that its home " + at_home->path + " does not have"
-                          : "is a copy of a directory whose home has been removed from the volume");
+                  at_home ? "is a copy of a directory that is missing from its home brick " + at_home->path
+                          : "is a copy of a directory whose home brick has been removed from the volume");
     }
     if (!home->record) return;
     // A brick that has joined the volume has the root from the start; home hears of it with the first name there.
     if (copy.has_role(wire::kRoleMember) && copy.id != kRootId && !home->record->set.has(own)) {
-      find(scan, Severity::kError, "set", path, "is a member here, and not in the set at home");
+      find(scan, Severity::kError, "set", path,
+           "is marked as a member on this brick, but its home brick does not list this brick");
     }
     // Epochs 0 and 1 place names alike: the root of a brick that had no files says 1, while home looks on all bricks
     // for other's.
     const bool is_newer_epoch = record.epoch > std::max<uint32_t>(home->record->epoch, 1);
     if (record.change > home->record->change || is_newer_epoch) {
-      find(scan, Severity::kError, "change", path, "has a newer record than its home");
+      find(scan, Severity::kError, "change", path, "has a newer directory record than its home brick");
     }
     if (is_backup(scan, copy, *home) && record.change != 0 && record.change < home->record->change) {
-      find(scan, Severity::kPending, "backup", path, "is the backup, and behind its home");
+      find(scan, Severity::kPending, "backup", path,
+           "is a backup copy that is older than the directory on its home brick");
     }
     attributes(scan, copy, *home);
   }
@@ -198,7 +205,7 @@ class VolumeCheck {
     const bool counts = (is_backup(scan, copy, home) || is_member) && !copy.has_role(wire::kRoleFound);
     if (!counts || copy.attributes == home.attributes || (change != 0 && change != home.record->change)) return;
     find(scan, change == 0 ? Severity::kPending : unless_lost_, "attributes", copy.path(),
-         "has not the mode, owner and attributes that the directory has at home, " + home.path());
+         "differs in mode, owner or attributes from the directory on its home brick, " + home.path());
   }
 
   void entry(const BrickScan& scan, const ScannedEntry& entry) {
@@ -207,7 +214,7 @@ class VolumeCheck {
     if (entry.is_stub()) return;
     if (is_hidden(entry))
       return find(scan, Severity::kNote, "name-twice", entry.path(),
-                  "was put here by hand and is not shown: another brick has something else of this name");
+                  "was created directly in the brick, and is hidden by an entry of the same name on another brick");
     if (entry.directory) {
       if (!entry.directory->has_role(wire::kRoleHome)) return;  // where a copy lies is a convenience
     } else if (!entry.id) {
@@ -234,7 +241,7 @@ class VolumeCheck {
     const bool is_elsewhere = entry.directory && entry.directory->has_role(wire::kRoleOffHash) && !entry.leaving;
     if (is_elsewhere && !stubs_.contains(entry.directory->id))
       find(scan, unless_lost_, "role", entry.path(),
-           "is not shown: its record says that its name is a link stub elsewhere, and there is none");
+           "is hidden, because its directory record refers to a link stub on another brick, and that stub is missing");
   }
 
   // An entry that is not on its authority is there because a stub at the authority leads to it.
@@ -251,9 +258,9 @@ class VolumeCheck {
     const bool led_to = stubs_.count(id) != 0 || entry.leaving || (!entry.directory && entry.nlink > 1) ||
                         in_transactions_.contains(id);
     find(scan, led_to ? Severity::kPending : Severity::kError, led_to ? "unsettled" : "orphan", entry.path(),
-         led_to ? "lies under a path that is not its name's (any more)"
-                : "is led to by nothing: its name's authority " + at->path + " has " +
-                      (claim ? "something else under it" : "nothing under it"));
+         led_to ? "is stored under a path that does not match its name in the volume"
+                : "is unreachable, because its name hashes to brick " + at->path + ", which has " +
+                      (claim ? "a different entry of that name" : "no entry of that name"));
   }
 
   void stub(const BrickScan& scan, const ScannedEntry& entry) {
@@ -262,12 +269,13 @@ class VolumeCheck {
     const uint16_t authority = placement_.authority_of(*entry.dir, entry.name);
     if (authority != 0 && authority != scan.identity.ordinal) {
       find(scan, Severity::kError, "stub-misplaced", path,
-           "is a link stub on a brick that is not its name's authority");
+           "is a link stub on a brick that its name does not hash to");
     }
     const auto* target = map_.brick(link.brick);
-    if (!target) return find(scan, Severity::kError, "stub-dangling", path, "leads to a brick that is not in the map");
+    if (!target)
+      return find(scan, Severity::kError, "stub-dangling", path, "points to a brick that is not in the volume map");
     if (target->state == dht::BrickState::kGone && link.state != wire::LinkState::kPending)
-      return find(scan, Severity::kError, "stub-dangling", path, "leads to a brick that has been removed");
+      return find(scan, Severity::kError, "stub-dangling", path, "points to a brick that has been removed");
     const BrickScan* at = brick(target->ordinal);
     if (!at) return;
     const bool is_directory = link.type == ObjectType::kDirectory;
@@ -276,7 +284,7 @@ class VolumeCheck {
     if (!there && link.state == wire::LinkState::kPending) return;  // reported as such
     if (!there) {
       return find(scan, Severity::kError, "stub-dangling", path,
-                  "leads to " + link.object.hex() + " on " + at->path + ", which is not there");
+                  "points to " + link.object.hex() + " on " + at->path + ", which does not exist");
     }
     if (!is_directory || link.state == wire::LinkState::kPending || entry.leaving) return;
     const ScannedEntry* const own = home->entry;
@@ -286,7 +294,7 @@ class VolumeCheck {
         name->stub && name->stub->object == link.object && name->stub->state == wire::LinkState::kCommitted;
     if (name == own || is_its_stub)
       find(scan, name == own ? Severity::kError : unless_lost_, "two-names", path,
-           "leads to a directory that has another name, " + own->path());
+           "points to a directory that has another name, " + own->path());
   }
 
   // Whoever goes up from a directory comes to the root; after a rename(2) into its own subtree he would not.
@@ -307,7 +315,8 @@ class VolumeCheck {
         good.merge(way);  // where a home is missing, that has been said
         continue;
       }
-      find(*home.first, Severity::kError, "ring", home.second->path(), "is, or lies in, a directory below itself");
+      find(*home.first, Severity::kError, "ring", home.second->path(),
+           "is in or below a loop of directories that contain each other");
     }
   }
 
@@ -325,7 +334,7 @@ class VolumeCheck {
         const auto names = std::ranges::count_if(stubs, is_name) + std::ranges::count_if(links, is_name);
         if (!links.empty() && names > links.front()->nlink)
           find(*scan, unless_lost_, "links", links.front()->path(),
-               "has " + std::to_string(names) + " names, and a link count of " + std::to_string(links.front()->nlink));
+               "has " + std::to_string(names) + " names, but a link count of " + std::to_string(links.front()->nlink));
       }
     }
   }

@@ -114,7 +114,7 @@ class Export {
 
   void complain(const BrickScan& scan, const std::string& path, Error error) {
     found_.push_back({Severity::kError, "export", scan.path, path,
-                      std::string("could not be copied whole: ") + std::strerror(error.code), false});
+                      std::string("could not be copied completely: ") + std::strerror(error.code), false});
   }
 
   // The names that the files there had, if that is known.
@@ -248,8 +248,8 @@ class Export {
   }
 
   void tell_parked(const BrickScan& scan, const std::string& path, const std::string& copy) {
-    found_.push_back(
-        {Severity::kNote, "export-parked", scan.path, path, "has no name, and was copied as " + copy, false});
+    found_.push_back({Severity::kNote, "export-parked", scan.path, path,
+                      "has no name in the volume, and was copied as " + copy, false});
   }
 
   // Where another brick's has the name already: one like those of cp --backup=numbered.
@@ -267,7 +267,7 @@ class Export {
     const char* const name = free.c_str();
     if (free != to.name)
       found_.push_back({Severity::kNote, "export-conflict", scan.path, entry.path(),
-                        "is on another brick too, and was copied as " + free, false});
+                        "also exists on another brick, and was copied as " + free, false});
     const auto key = std::pair(&scan, entry.inode);
     if (entry.nlink > 1) {
       if (auto known = links_.find(key); known != links_.end()) {
@@ -345,12 +345,12 @@ class Export {
 Explained<Findings> export_files(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map,
                                  const std::string& target) {
   if (::mkdir(target.c_str(), 0755) < 0 && errno != EEXIST) {
-    return explain(target + " cannot be made: " + std::strerror(errno) + ".");
+    return explain(target + " cannot be created: " + std::strerror(errno) + ".");
   }
   unique_fd fd(::open(target.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!fd) return explain(target + " cannot be opened: " + std::strerror(errno) + ".");
   auto names = names_in(fd.get(), ".");
-  if (!names || !names->empty()) return explain(target + " is not empty: give a new directory.");
+  if (!names || !names->empty()) return explain(target + " is not empty. Specify a new directory.");
   return Export(scans, map, fd.get()).run();
 }
 

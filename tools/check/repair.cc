@@ -231,10 +231,11 @@ void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings, S
     compare_findings(repair, map, findings);
   }
   if (held)
-    findings.push_back({Severity::kPending, "repair", held->path, "/",
-                        "takes part in an attempt of a mover, so no file or directory is repaired. Start the volume, "
-                        "let the mover end the attempt, and repair again",
-                        false});
+    findings.push_back(
+        {Severity::kPending, "repair", held->path, "/",
+         "has an unfinished rebalance operation, so no files or directories were repaired. Start the volume, wait "
+         "until the operation has finished, and repair again",
+         false});
 }
 
 }  // namespace voldfs::check

@@ -44,10 +44,10 @@ Findings report_retired(const std::vector<std::unique_ptr<BrickScan>>& scans, co
     const bool is_outdated = scan->identity.generation < entry.generation;
     // Named without its successor, it has probably been mistaken for the brick.
     const bool is_mistaken = entry.state != dht::BrickState::kGone && !in_service.contains(entry.ordinal);
-    std::string sentence = is_outdated ? "was given up with `force`" : "has been removed from the volume";
-    sentence += ", and is left out";
+    std::string sentence = is_outdated ? "was removed or replaced with `force`" : "has been removed from the volume";
+    sentence += ", and is ignored";
     if (is_mistaken) sentence += ". The brick is now " + entry.node + ':' + entry.path;
-    if (!scan->objects.empty()) sentence += ". To copy its files, name it alone with --export";
+    if (!scan->objects.empty()) sentence += ". To copy its files, run voldcheck --export on this directory alone";
     findings.push_back({is_mistaken ? Severity::kError : Severity::kNote, is_outdated ? "outdated" : "gone", scan->path,
                         "/", sentence, false});
   }

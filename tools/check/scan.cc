@@ -83,7 +83,8 @@ class Walk {
     if (!names) return scan_.find_unreadable("/.voldfs/parked", "cannot be listed");
     scan_.parked.path_in_dot = "parked";
     for (const std::string& name : *names) {
-      scan_.find(Severity::kNote, "parked", "/.voldfs/parked/" + name, "was in the way of something and lies here");
+      scan_.find(Severity::kNote, "parked", "/.voldfs/parked/" + name,
+                 "was moved here because it conflicted with another entry or had no name");
       auto entry = describe(scan_.parked, fd.get(), name);
       if (entry && S_ISDIR(entry->mode)) outside("parked/" + name);
       else if (entry) scan_.parked.entries.push_back(std::move(entry));
@@ -137,7 +138,8 @@ class Walk {
     if (!directory.id.is_none() && directory.record) return;
     for (const char* attribute : {store::kXattrId, store::kXattrDir})
       if (const auto value = store::read_xattr(fd, attribute); !value && value.error().code != ENODATA)
-        return scan_.find_unreadable(directory.path(), std::string("its ") + attribute + " cannot be read");
+        return scan_.find_unreadable(directory.path(),
+                                     std::string("has an attribute ") + attribute + " that cannot be read");
   }
 
   void read_directory(ScannedDirectory& directory, int fd, unsigned depth) {
@@ -273,7 +275,9 @@ void read_replica_folder(BrickScan& scan) {
   };
   const unique_fd folder(::openat(scan.dot.get(), "replica", kOpenDirectory));
   const auto view = folder ? replica::Voter::read_view(folder.get()) : fail_errno();
-  if (!view) return damaged(std::string("has no readable view: ") + std::strerror(view.error().code));
+  if (!view)
+    return damaged(std::string("has no readable record of the replica set's state (view): ") +
+                   std::strerror(view.error().code));
   scan.view = *view;
   if (scan.identity.is_witness) return;
   const auto state = replica::Journal::peek(folder.get(), store::boot_of(scan.root.get(), {}));
@@ -286,7 +290,7 @@ Explained<void> take_lock(BrickScan& scan) {
   scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!scan.lock) scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   if (!scan.lock && errno != ENOENT)
-    return explain("Cannot tell whether " + scan.path + " is being served: .voldfs/lock: " + std::strerror(errno) +
+    return explain("Cannot tell whether " + scan.path + " is in use: .voldfs/lock: " + std::strerror(errno) +
                    ".");
   // A shared lock excludes servers. It must not be exclusive even for a moment: voldmgmt takes the holder of an
   // exclusive one for the brick's server, and ends it if the volume is stopped. So checks exclude each other elsewhere.
@@ -296,9 +300,10 @@ Explained<void> take_lock(BrickScan& scan) {
     return explain(scan.path + " cannot be locked: " + std::strerror(error) + ".");
   };
   if (scan.lock && ::flock(scan.lock.get(), LOCK_SH | LOCK_NB) != 0)
-    return refusal(" is being served: stop its voldbrick first, the check is an offline one.");
+    return refusal(" is being served. Stop its voldbrick first, because voldcheck works only on stopped bricks.");
   if (::flock(scan.dot.get(), LOCK_EX | LOCK_NB) != 0)
-    return refusal(" is already being checked. Name each brick once, and wait for any other voldcheck to end.");
+    return refusal(
+        " is already being checked. Specify each brick only once, and wait for any other voldcheck to finish.");
   return {};
 }
 
@@ -306,7 +311,9 @@ Explained<void> read_dot(BrickScan& scan, bool is_locked) {
   auto identity = store::read_identity(scan.dot.get(), scan.path);
   if (!identity) return explain(identity.error());
   if (!*identity)
-    return explain(scan.path + " is not a brick: it has no .voldfs/brick.json. If it was one: voldctl brick init.");
+    return explain(
+        scan.path +
+        " is not a brick: it has no .voldfs/brick.json. If it used to be a brick, run `voldctl brick init`.");
   scan.identity = **identity;
   if (auto locked = is_locked ? Explained<void>() : take_lock(scan); !locked) return locked;
   if (scan.is_replica()) read_replica_folder(scan);

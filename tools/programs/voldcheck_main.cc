@@ -14,14 +14,15 @@
 #include "tools/check/report.h"
 #include "tools/check/snapshots.h"
 
-DEFINE_string(map, "", "Volume map file. Empty: the newest map on the named bricks");
+DEFINE_string(map, "", "Volume map file. If empty, use the newest one on the specified bricks");
 DEFINE_bool(json, false, "Print the findings as one JSON document");
-DEFINE_bool(strict, false, "Count pending findings, which interrupted operations leave, as errors");
-DEFINE_bool(repair, false,
-            "Repair the findings, and check again. On a replica this makes the next heal delete what the primary lacks");
-DEFINE_bool(break_snapshots, false, "With --repair: also make the repairs that break snapshots for good");
-DEFINE_bool(compare, false, "Also compare the named replicas of each brick, data included");
-DEFINE_string(export, "", "Copy the files of the bricks into this new directory, and check nothing");
+DEFINE_bool(strict, false, "Count pending findings, which are left by interrupted operations, as errors");
+DEFINE_bool(
+    repair, false,
+    "Repair the findings, and check again. On a replica, the next heal then deletes files that the primary lacks");
+DEFINE_bool(break_snapshots, false, "With --repair: also make the repairs that permanently break snapshots");
+DEFINE_bool(compare, false, "Also compare the specified replicas of each set, including their data");
+DEFINE_string(export, "", "Copy the files of the bricks into this new directory instead of checking them");
 
 namespace voldfs::check {
 namespace {
@@ -41,7 +42,7 @@ Explained<dht::VolumeMap> find_map(const Scans& scans) {
   for (const auto& scan : scans) {
     if (scan->map && (!newest || scan->map->version > newest->version)) newest = &*scan->map;
   }
-  if (!newest) return explain("no brick has a volume map: give --map=FILE.");
+  if (!newest) return explain("no brick has a volume map. Specify --map=FILE.");
   return *newest;
 }
 
@@ -78,27 +79,28 @@ Explained<Findings> check_and_repair(const Selection& selection, const dht::Volu
       if (is_left_to_heal(finding)) finding.severity = Severity::kPending;
   }
   if (const auto first = std::ranges::find_if(findings, is_withheld); first != findings.end())
-    findings.push_back({Severity::kError, "repair", first->brick, "/",
-                        "has errors whose repair would break snapshots for good. Start the volume and copy from them "
-                        "what you need. Then repair again with --break_snapshots",
-                        false});
+    findings.push_back(
+        {Severity::kError, "repair", first->brick, "/",
+         "has errors whose repair would permanently break snapshots. Start the volume, and copy what you need from the "
+         "snapshots. Then repair again with --break_snapshots",
+         false});
   append(findings, of_others);
   return findings;
 }
 
 Explained<Findings> export_best(Selection& selection, const dht::VolumeMap& map) {
   const Findings warnings = fall_back_on_outdated(selection);
-  if (selection.bricks.empty()) return explain("a witness has no files to export.");
+  if (selection.bricks.empty()) return explain("an arbiter has no files to export.");
   auto findings = export_files(selection.bricks, map, FLAGS_export);
   if (findings) append(*findings, warnings);
   return findings;
 }
 
 int run(const std::vector<std::string>& paths) {
-  if (paths.empty()) return complain("name the brick directories to check (voldcheck --help).");
+  if (paths.empty()) return complain("specify the brick directories to check. See `voldcheck --help`.");
   if (FLAGS_compare && (FLAGS_repair || !FLAGS_export.empty()))
-    return complain("--compare goes neither with --repair nor with --export.");
-  if (FLAGS_break_snapshots && !FLAGS_repair) return complain("--break_snapshots needs --repair.");
+    return complain("--compare cannot be used with --repair or --export.");
+  if (FLAGS_break_snapshots && !FLAGS_repair) return complain("--break_snapshots requires --repair.");
   Scans scans;
   for (const std::string& path : paths) {
     auto scan = scan_brick(path);
