@@ -58,7 +58,7 @@ int run_voldfs(std::vector<char*>& arguments) {
     return kUsage;
   }
   if (WIFEXITED(status)) return WEXITSTATUS(status);
-  std::cerr << "mount.voldfs: voldfs was ended by signal " << WTERMSIG(status) << "\n";
+  std::cerr << "mount.voldfs: voldfs was terminated by signal " << WTERMSIG(status) << "\n";
   return kUsage;
 }
 
@@ -82,7 +82,7 @@ int main(int argc, char** argv) {
       case 'w': add("rw"); break;
       case 'o': add(optarg); break;
       case 'N':
-        if (*optarg == 0) return std::cerr << "mount.voldfs: -N wants a process id or a namespace file\n", kUsage;
+        if (*optarg == 0) return std::cerr << "mount.voldfs: -N requires a process id or a namespace file\n", kUsage;
         flags.push_back("--namespace=" + std::string(optarg));
         break;
       case 'n':         // no /etc/mtab: there is none

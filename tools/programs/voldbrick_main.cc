@@ -42,27 +42,31 @@
 
 DEFINE_string(path, "", "Directory of the brick");
 DEFINE_string(map, "", "Volume map file. Its secret is read from FILE.secret. Required with --init");
-DEFINE_string(listen, "", "ADDRESS:PORT to listen on, such as 192.0.2.1:24200 or [2001:db8::1]:24200. Port 0: any");
-DEFINE_bool(all_addresses, false, "Also listen on all other addresses of this host, for clients on other networks");
-DEFINE_string(unix, "", "Also listen on this unix socket, for mounts on this host. Empty: none");
-DEFINE_bool(init, false, "Make the directory a brick if it is not one");
-DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the path identifies the brick");
-DEFINE_string(replica, "", "Id of the replica in the map. --init needs it unless the path identifies the replica");
+DEFINE_string(listen, "",
+              "ADDRESS:PORT to listen on, such as 192.0.2.1:24200 or [2001:db8::1]:24200. Port 0 picks a free port");
+DEFINE_bool(all_addresses, false, "Also listen on all other addresses of this server, for clients on other networks");
+DEFINE_string(unix, "", "Also listen on this unix socket, for mounts on this server");
+DEFINE_bool(init, false, "Initialize the directory as a brick if it is not one yet");
+DEFINE_string(brick, "", "Id of the brick in the map. --init requires it unless the path identifies the brick");
+DEFINE_string(replica, "", "Id of the replica in the map. --init requires it unless the path identifies the replica");
 DEFINE_bool(first_replica, false,
-            "With --init: this directory has the brick's files, and begins a new replica set. Give it only once");
-DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is not a brick");
-DEFINE_bool(unprotect, false, "Only lift the write protection that a crash has left, unless the brick runs");
-DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
-              "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
-DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
+            "With --init: start a new replica set with the files in this directory. Use it only once");
+DEFINE_bool(convert, false, "Convert an existing brick without replicas into the first replica of its set");
+DEFINE_bool(unprotect, false,
+            "Remove the write protection left by a crash, and exit. Does nothing if the brick is running");
+DEFINE_uint32(
+    election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
+    "Milliseconds without a primary before a new one is elected, 250 to 60000. Must be equal on all replicas");
+DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. If empty, log to standard error");
 DEFINE_string(log_level, voldfs::kBrickLogLevelOption.default_value,
               "Lowest level that is logged: debug, info, warn or error");
-DEFINE_uint32(lease_ms, 20'000, "Milliseconds for which the session of a silent client is kept, 1000 to 600000");
+DEFINE_uint32(lease_ms, 20'000, "Milliseconds to keep the session of a client that does not respond, 1000 to 600000");
 DEFINE_uint32(min_free, voldfs::kMinFreeOption.in({}),
               "Refuse new files below this percentage of free space or inodes, 0 to 50");
 DEFINE_bool(maintenance, true,
-            "Finish the operations of dead clients, restore names after a power failure, and adopt existing files");
-DEFINE_uint32(map_port, 0, "Also serve the volume map on this port, which bricks share; usually 24108. 0: none");
+            "Finish the operations of crashed clients, restore names after a power failure, and adopt existing files");
+DEFINE_uint32(map_port, 0,
+              "Also serve the volume map on this port, which the bricks share; usually 24108. 0 disables it");
 
 namespace {
 
@@ -93,7 +97,7 @@ DEFINE_validator(map_port, check_port);
 DEFINE_validator(log_level, check_log_level);
 
 int usage(const char* sentence) {
-  std::fprintf(stderr, "voldbrick: %s `voldbrick --help` tells the flags.\n", sentence);
+  std::fprintf(stderr, "voldbrick: %s See `voldbrick --help`.\n", sentence);
   return voldfs::kExitWrongFlags;
 }
 
@@ -107,7 +111,7 @@ int unprotect() {
   if (voldfs::process_of_brick(FLAGS_path)) return 0;
   const auto lifted = voldfs::lift_write_protection(FLAGS_path);
   if (lifted) return 0;
-  std::fprintf(stderr, "voldbrick: the write protection of %s cannot be lifted: %s. Run this as root.\n",
+  std::fprintf(stderr, "voldbrick: the write protection of %s cannot be removed: %s. Run this as root.\n",
                FLAGS_path.c_str(), std::strerror(lifted.error().code));
   return kExitRefused;
 }
@@ -132,7 +136,7 @@ bool open_log_file() {
 
 bool open_log() {
   if (!FLAGS_log_file.empty() && !open_log_file()) {
-    std::fprintf(stderr, "voldbrick: the log %s cannot be written: %s. Give another --log_file.\n",
+    std::fprintf(stderr, "voldbrick: the log %s cannot be written: %s. Specify another --log_file.\n",
                  FLAGS_log_file.c_str(), std::strerror(errno));
     return false;
   }
@@ -164,7 +168,7 @@ class StartReport {
       std::unique_lock lock(mutex);
       if (std::condition_variable_any().wait_for(lock, stop, kStartWaitMax, [&] { return stop.stop_requested(); }))
         return;
-      ::sd_notify(0, "READY=1\nSTATUS=Does not serve yet: it checks its brick, or its disk does not answer.");
+      ::sd_notify(0, "READY=1\nSTATUS=Not serving yet: the brick is being checked, or its disk does not respond.");
     });
   }
 
@@ -184,14 +188,14 @@ bool await_disk(const sigset_t& signals, StartReport& report) {
   const std::string mark = FLAGS_path + "/.voldfs";
   if (FLAGS_init || !::getenv("NOTIFY_SOCKET") || ::access(mark.c_str(), F_OK) == 0) return true;
   spdlog::error("brick_waits reason=\"{} has no .voldfs: is the brick's disk mounted?\"", FLAGS_path);
-  report.ready("Waits for the brick in " + FLAGS_path + ": is its disk mounted?");
+  report.ready("Waiting for the brick in " + FLAGS_path + ". Is its disk mounted?");
   while (::access(mark.c_str(), F_OK) != 0) {
     const timespec period{1, 0};
     const int signal = ::sigtimedwait(&signals, nullptr, &period);
     if (signal == SIGTERM || signal == SIGINT) return false;
   }
   spdlog::info("brick_found path={}", FLAGS_path);
-  report.ready("Does not serve yet: it has found its disk.");
+  report.ready("Not serving yet: the disk was found, and the brick is starting.");
   return true;
 }
 
@@ -291,7 +295,7 @@ class InternalClients final : public voldfs::replica::Companion {
 void announce(const std::string& address, uint16_t port, StartReport& report) {
   std::printf("voldbrick: serving %s on %s:%u\n", FLAGS_path.c_str(), address.c_str(), port);
   std::fflush(stdout);
-  report.ready("Serves its brick.");
+  report.ready("Serving the brick.");
 }
 
 int serve_brick(const voldfs::server::BrickServerOptions& options, const sigset_t& ends, StartReport& report) {
@@ -326,22 +330,22 @@ int serve_replica(const voldfs::server::BrickServerOptions& options, const sigse
 int main(int argc, char** argv) {
   voldfs::parse_command_line(
       "serves one brick of a voldfs volume.\n  voldbrick --path=DIR --map=FILE --listen=ADDRESS:PORT", &argc, &argv);
-  if (argc > 1) return usage("Everything is given by flags.");
-  if (FLAGS_path.empty()) return usage("--path is needed: the brick's directory.");
+  if (argc > 1) return usage("Only flags are accepted, not other arguments.");
+  if (FLAGS_path.empty()) return usage("--path is required. It specifies the brick's directory.");
   if (FLAGS_unprotect) return unprotect();
   const auto listen = voldfs::parse_endpoint(FLAGS_listen);
-  if (!listen) return usage("--listen=ADDRESS:PORT is needed.");
+  if (!listen) return usage("--listen=ADDRESS:PORT is required.");
   if (!is_address_literal(listen->host))
-    return usage("--listen names no address: give an IPv4 or IPv6 literal and a port, as 192.0.2.1:24200.");
-  if (FLAGS_unix.size() >= sizeof sockaddr_un::sun_path) return usage("--unix is too long: at most 107 bytes.");
+    return usage("--listen requires a numeric IPv4 or IPv6 address and a port, such as 192.0.2.1:24200.");
+  if (FLAGS_unix.size() >= sizeof sockaddr_un::sun_path) return usage("--unix is too long. The limit is 107 bytes.");
   const auto brick = voldfs::Id::parse(FLAGS_brick);
-  if (!FLAGS_brick.empty() && !brick) return usage("--brick is not an id.");
+  if (!FLAGS_brick.empty() && !brick) return usage("--brick is not a valid id.");
   const auto replica = voldfs::Id::parse(FLAGS_replica);
-  if (!FLAGS_replica.empty() && !replica) return usage("--replica is not an id.");
-  if (FLAGS_first_replica && !FLAGS_init) return usage("--first_replica needs --init.");
-  if (FLAGS_convert && FLAGS_init) return usage("--convert and --init exclude each other.");
+  if (!FLAGS_replica.empty() && !replica) return usage("--replica is not a valid id.");
+  if (FLAGS_first_replica && !FLAGS_init) return usage("--first_replica requires --init.");
+  if (FLAGS_convert && FLAGS_init) return usage("--convert and --init cannot be used together.");
   if (::geteuid() != 0) {
-    std::fprintf(stderr, "voldbrick: it must run as root: it makes files for all users.\n");
+    std::fprintf(stderr, "voldbrick: this program must run as root, because it creates files for all users.\n");
     return kExitRefused;
   }
   if (!open_log()) return kExitRefused;
