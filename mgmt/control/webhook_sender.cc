@@ -30,7 +30,7 @@ WebhookSender::~WebhookSender() {
 }
 
 void WebhookSender::post(std::string type, std::string body) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   queue_.push_back({std::move(type), std::move(body)});
   if (queue_.size() > kQueuedMax) {
     queue_.pop_front();
@@ -42,14 +42,14 @@ void WebhookSender::post(std::string type, std::string body) {
 }
 
 void WebhookSender::stop() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   stopping_ = true;
   changed_.notify_one();
 }
 
 std::optional<WebhookSender::Queued> WebhookSender::take_next() {
-  std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
+  MutexLock lock(mutex_);
+  changed_.wait(lock, [this]() REQUIRES(mutex_) { return stopping_ || !queue_.empty(); });
   if (stopping_) return std::nullopt;
   if (const size_t dropped = std::exchange(dropped_, 0); dropped > 0)
     spdlog::warn("events_dropped count={} url={} reason=\"the webhook is too slow\"", dropped, without_password(url_));
@@ -68,8 +68,8 @@ void WebhookSender::deliver(const Queued& event) {
       on_failure_();
       return;
     }
-    std::unique_lock lock(mutex_);
-    if (changed_.wait_for(lock, kWebhookRetryPause, [this] { return stopping_; })) return;
+    MutexLock lock(mutex_);
+    if (changed_.wait_for(lock, kWebhookRetryPause, [this]() REQUIRES(mutex_) { return stopping_; })) return;
   }
 }
 

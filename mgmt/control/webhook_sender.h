@@ -1,13 +1,13 @@
 #pragma once
 
-#include <condition_variable>
 #include <cstddef>
 #include <deque>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
+
+#include "brick/base/mutex.h"
 
 namespace voldfs::mgmt {
 
@@ -37,11 +37,11 @@ class WebhookSender {
 
   const std::string url_;
   const std::function<void()> on_failure_;
-  std::mutex mutex_;
-  std::condition_variable changed_;  // with mutex_
-  std::deque<Queued> queue_;         // guarded by mutex_
-  size_t dropped_ = 0;               // guarded by mutex_
-  bool stopping_ = false;            // guarded by mutex_
+  Mutex<LockLevel::kLeaf> mutex_;
+  ConditionVariable changed_;  // with mutex_
+  std::deque<Queued> queue_ GUARDED_BY(mutex_);
+  size_t dropped_ GUARDED_BY(mutex_) = 0;
+  bool stopping_ GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

@@ -13,7 +13,7 @@ constexpr int kRestPerCallTime = 2;
 Explained<nlohmann::json> poll_once(const Poller::Source& source) try {
   return source();
 } catch (const std::exception& error) {
-  return explain("An answer or a file could not be used: " + cause_of(error) + ".");
+  return explain("A reply or a file could not be processed: " + cause_of(error) + ".");
 }
 
 }  // namespace
@@ -22,14 +22,14 @@ Poller::Poller(std::chrono::milliseconds pause, Source source)
     : pause_(pause), source_(std::move(source)), thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
 nlohmann::json Poller::latest() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   nlohmann::json latest = {{"value", value_}, {"age_ms", nullptr}, {"error", error_}};
   if (!value_.is_null()) latest["age_ms"] = boottime_ms() - value_ms_;
   return latest;
 }
 
 void Poller::refresh() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_due_ = true;
   wake_.notify_one();
 }
@@ -39,14 +39,14 @@ void Poller::run(const std::stop_token& stop) {
     const auto begun = std::chrono::steady_clock::now();
     auto result = poll_once(source_);
     const auto ended = std::chrono::steady_clock::now();
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     error_ = result ? "" : result.error();
     if (result) {
       value_ = std::move(*result);
       value_ms_ = boottime_ms();
     }
     wake_.wait_for(lock, stop, kRestPerCallTime * (ended - begun), [] { return false; });
-    wake_.wait_until(lock, stop, ended + pause_, [this] { return is_due_; });
+    wake_.wait_until(lock, stop, ended + pause_, [this]() REQUIRES(mutex_) { return is_due_; });
     is_due_ = false;
   }
 }

@@ -4,11 +4,11 @@
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 
 namespace voldfs::ctl {
@@ -34,13 +34,13 @@ class Poller {
 
   const std::chrono::milliseconds pause_;
   const Source source_;
-  mutable std::mutex mutex_;          // a leaf lock
+  mutable Mutex<LockLevel::kLeaf> mutex_;
   std::condition_variable_any wake_;  // with mutex_
-  bool is_due_ = false;               // guarded by mutex_
-  nlohmann::json value_;              // guarded by mutex_
-  int64_t value_ms_ = 0;              // guarded by mutex_; CLOCK_BOOTTIME
-  std::string error_;                 // guarded by mutex_
-  std::jthread thread_;               // last: it uses the others
+  bool is_due_ GUARDED_BY(mutex_) = false;
+  nlohmann::json value_ GUARDED_BY(mutex_);
+  int64_t value_ms_ GUARDED_BY(mutex_) = 0;  // CLOCK_BOOTTIME
+  std::string error_ GUARDED_BY(mutex_);
+  std::jthread thread_;  // last: it uses the others
 };
 
 }  // namespace voldfs::ctl

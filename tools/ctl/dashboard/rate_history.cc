@@ -16,7 +16,7 @@ void RateHistory::add(int64_t now_ms, const nlohmann::json& bricks) {
       if (!latency_us.is_null()) sum->busy_us += operations * latency_us.get<double>();
     }
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [volume, sum] : sums) samples_[volume].push_back(sum);
   for (auto& [volume, samples] : samples_) {
     while (!samples.empty() && samples.front().time_ms < now_ms - kSpanMs) samples.pop_front();
@@ -26,7 +26,7 @@ void RateHistory::add(int64_t now_ms, const nlohmann::json& bricks) {
 
 nlohmann::json RateHistory::of(const std::string& volume, int64_t now_ms) const {
   nlohmann::json points = nlohmann::json::array();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!samples_.contains(volume)) return points;
   for (const Sample& sample : samples_.at(volume)) {
     points.push_back({{"age_ms", now_ms - sample.time_ms},

@@ -3,9 +3,10 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <string>
+
+#include "brick/base/mutex.h"
 
 namespace voldfs::ctl {
 
@@ -26,8 +27,8 @@ class RateHistory {
     double operations = 0, read_bytes = 0, written_bytes = 0, busy_us = 0;  // each per second
   };
 
-  mutable std::mutex mutex_;                           // a leaf lock
-  std::map<std::string, std::deque<Sample>> samples_;  // guarded by mutex_; by volume
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::map<std::string, std::deque<Sample>> samples_ GUARDED_BY(mutex_);  // by volume
 };
 
 }  // namespace voldfs::ctl
