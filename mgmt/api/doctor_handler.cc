@@ -41,24 +41,26 @@ Json unreachable_logs(const ClusterState& state, const std::map<std::string, Jso
     const auto found = closed.find(peer.name);
     if (found == closed.end() || found->second != "log" || state.retired.contains(peer.voter)) continue;
     const std::string port = std::to_string(peer.raft_port);
-    findings.push_back(finding("error", "peers",
-                               "Port " + port + " of peer " + peer.name + " (" + peer.address +
-                                   "), where its log listens, cannot be reached from here; its port " +
-                                   std::to_string(peer.api_port) + " can.",
-                               "Open port " + port +
-                                   " between all nodes: without it changes do not get there. If it is open: "
-                                   "journalctl -u voldmgmt on " +
-                                   peer.name + " says why its log is closed."));
+    findings.push_back(
+        finding("error", "peers",
+                "Port " + port + " of server " + peer.name + " (" + peer.address +
+                    "), which replicates the cluster configuration, is not reachable from this server, although port " +
+                    std::to_string(peer.api_port) + " is.",
+                "Open port " + port +
+                    " between all servers, or configuration changes cannot reach that server. If the port is already "
+                    "open, look for the cause by running journalctl -u voldmgmt on " +
+                    peer.name + "."));
   }
   return findings;
 }
 
 Json unreachable_brick_finding(const std::string& name, const Json& brick) {
   const std::string port = brick.at("port"), path = brick.at("path");
-  return finding(
-      "error", "ports",
-      "Port " + port + " of peer " + name + ", where its brick " + path + " is served, cannot be reached from here.",
-      "Open the bricks' ports between all nodes, too: bricks look after their volume together.");
+  return finding("error", "ports",
+                 "Port " + port + " of server " + name + ", which serves the brick " + path +
+                     ", is not reachable from this server.",
+                 "Open the brick ports between all servers, not only to the clients. The bricks of a volume connect to "
+                 "each other.");
 }
 
 // Finds bricks that their peer reports as online but that cannot be reached from here; the first of each peer.
@@ -88,9 +90,10 @@ Json cut_links(Json& nodes) {
   for (auto& [name, node] : nodes.items()) {
     for (const Json& other : node.value("unreached", Json::array())) {
       if (!other.is_string() || !nodes.contains(other.get<std::string>())) continue;
-      Json found = finding("error", "peers",
-                           "Peer " + other.get<std::string>() + " is running, but cannot be reached from " + name + ".",
-                           "Check the network and the firewalls between these two servers.");
+      Json found =
+          finding("error", "peers",
+                  "Server " + other.get<std::string>() + " is running, but is not reachable from " + name + ".",
+                  "Check the network and the firewalls between these two servers.");
       found["node"] = name;
       findings.push_back(std::move(found));
     }
@@ -101,13 +104,16 @@ Json cut_links(Json& nodes) {
 
 Json silent_peer_finding(const ClusterState& state, const Peer& peer) {
   const bool lost = state.retired.contains(peer.voter);
-  return finding("error", "peers",
-                 "Peer " + peer.name + " (" + endpoint_text(peer.address, peer.api_port) + ") does not answer" +
-                     (lost ? "; it was given up as lost." : "."),
-                 lost ? "To put another machine in its place: voldctl peer probe ADDRESS --replace=" + peer.name
-                      : "Start voldmgmt there (systemctl start voldmgmt), and check that its ports " +
-                            std::to_string(peer.api_port) + " and " + std::to_string(peer.raft_port) +
-                            " are open. If it is lost, replace its bricks; then: voldctl peer detach " + peer.name);
+  return finding(
+      "error", "peers",
+      "Server " + peer.name + " (" + endpoint_text(peer.address, peer.api_port) + ") does not respond" +
+          (lost ? ", and has been declared lost." : "."),
+      lost
+          ? "To replace it with another server: voldctl peer probe ADDRESS --replace=" + peer.name
+          : "Start voldmgmt on that server (systemctl start voldmgmt), and check that its ports " +
+                std::to_string(peer.api_port) + " and " + std::to_string(peer.raft_port) +
+                " are open. If the server is permanently lost, replace its bricks, and then run: voldctl peer detach " +
+                peer.name);
 }
 
 }  // namespace
@@ -133,28 +139,33 @@ HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
     nodes[peer.name] = answer->second;
     const int64_t skew = answer->second.value("skew_ms", int64_t{0}), size = skew < 0 ? -skew : skew;
     if (size >= kClockWarningMs)
-      findings.push_back(
-          finding(size >= kClockErrorMs ? "error" : "warning", "clocks",
-                  "The clock of " + peer.name + " is " + std::to_string(size / 1000) + "." +
-                      std::to_string(size % 1000 / 100) + " s " + (skew < 0 ? "behind" : "ahead of") + " this node's.",
-                  "Times of files come out wrong. Run a time service on all nodes (chrony, systemd-timesyncd)."));
+      findings.push_back(finding(
+          size >= kClockErrorMs ? "error" : "warning", "clocks",
+          "The clock of " + peer.name + " is " + std::to_string(size / 1000) + "." + std::to_string(size % 1000 / 100) +
+              " s " + (skew < 0 ? "behind" : "ahead of") + " this server's clock.",
+          "File timestamps will be wrong. Run a time service such as chrony or systemd-timesyncd on all servers."));
     if (answer->second.value("version", "") != version_)
       findings.push_back(finding("warning", "versions",
-                                 "Peer " + peer.name + " runs voldfs " + answer->second.value("version", "?") +
-                                     ", and this node " + version_ + ".",
-                                 "Bring all nodes to the same version, one after another."));
+                                 "Server " + peer.name + " runs voldfs " + answer->second.value("version", "?") +
+                                     ", but this server runs " + version_ + ".",
+                                 "Update all servers to the same version, one at a time."));
     if (answer->second.value("state_version", uint64_t{0}) == state->version &&
         answer->second.value("state_hash", "") != nodes[node_.identity().name].value("state_hash", ""))
-      findings.push_back(finding(
-          "error", "state", "Peer " + peer.name + " has another state than this node, though of the same version.",
-          "This must not happen. Keep both nodes' state directories for whoever looks into it; then stop voldmgmt on one, move its log directory away, and start it: it takes the state from the others."));
+      findings.push_back(
+          finding("error", "state",
+                  "Server " + peer.name +
+                      " and this server have different cluster configurations with the same version number.",
+                  "This should never happen. Save the state directories of both servers for a bug report. Then stop "
+                  "voldmgmt on one of them, move the directory `log` out of its state directory, and start voldmgmt "
+                  "again. It fetches the configuration from the other servers."));
   }
   if (!node_.knowledge().led)
-    findings.push_back(finding(
-        "error", "state",
-        "This node has no contact with a majority of the cluster: nothing can be changed, and what it knows may be old.",
-        "If a voldmgmt has just restarted, ask again in a few seconds. Otherwise bring back the peers that do not "
-        "answer; if they are lost for good: voldctl peer recover."));
+    findings.push_back(
+        finding("error", "state",
+                "This server cannot reach a majority of the cluster (no quorum). The configuration cannot be changed, "
+                "and the information shown may be out of date.",
+                "If voldmgmt has just restarted on a server, try again in a few seconds. Otherwise, bring the "
+                "unreachable servers back online. If they are permanently lost, run: voldctl peer recover."));
   for (Json& each : cut_links(nodes)) findings.push_back(std::move(each));
   for (auto& [name, node] : nodes.items()) {
     for (Json& each : node["findings"]) {

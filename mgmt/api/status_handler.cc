@@ -49,8 +49,8 @@ void mark_unsure(const std::string& path, const BrickPids& pids, status::Brick& 
   entry.trouble =
       entry.pid.has_value()
           ? "Process " + std::to_string(*entry.pid) + " serves the brick " + path +
-                " and has not answered in time: it is starting, or the machine is busy, or it hangs."
-          : "The brick directory " + path + " could not be looked at in time: does a disk of this node hang?";
+                ", but did not respond in time. It may be starting or hung, or the server may be busy."
+          : "The brick directory " + path + " could not be accessed in time. A disk of this server may be hung.";
 }
 
 }  // namespace
@@ -84,7 +84,9 @@ HttpReply StatusHandler::get_counters(const ApiRequest& request) const {
 HttpReply StatusHandler::get_task(const ApiRequest& request) const {
   const VolumePtr volume = node_.state()->volume(request.name);
   if (!volume) return error_reply(404, no_volume(request.name));
-  if (!volume->map.task) return error_reply(404, "Volume " + request.name + " has never had a task.");
+  if (!volume->map.task)
+    return error_reply(404, "Volume " + request.name +
+                                " has never had a task (a rebalance, or the removal or replacement of a brick).");
   const status::Bricks bricks = ask_bricks(contacts_of(*volume), kAskClientsMs);
   return json_reply(
       {{"known", known_field(node_)}, {"task", TaskStatus::of(volume->map, volume->task_notes, bricks).to_json()}});

@@ -190,7 +190,7 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
   const std::set<std::string> hung = find_hung(paths);
   for (const auto& [volume, brick] : own) {
     if (hung.contains(brick.path)) {
-      note_trouble(brick, "The disk of " + brick.path + " does not answer. Look at the kernel's log (dmesg).");
+      note_trouble(brick, "The disk of " + brick.path + " does not respond. Check the kernel log (dmesg).");
       if (is_current_ && !volume.should_run(brick))
         supervisor_.bring_down(brick.id, process_with_flag_file(conf_path(brick.id)), brick.path);
     } else if (leave_former_path(brick)) {
@@ -365,7 +365,7 @@ std::string Reconciler::bring_up(const Volume& volume, const BrickInstance& bric
   // An earlier release has accepted such paths.
   if (!fits_flag_file(brick.path))
     return "The brick path " + quote_for_message(brick.path) +
-           " has a line break, so the brick cannot be started. Make the volume again with another path.";
+           " contains a line break, so the brick cannot be started. Create the volume again with a different path.";
   const bool ready = volume.ready.contains(brick.id);
   if (!ready) {
     if (!end_predecessor(brick)) return "";  // the next pass goes on
@@ -375,7 +375,8 @@ std::string Reconciler::bring_up(const Volume& volume, const BrickInstance& bric
   if (::stat(brick.path.c_str(), &st) != 0)
     return "The brick directory " + brick.path + " is missing. Is its disk mounted?";
   if (ready && ::stat((brick.path + "/.voldfs").c_str(), &st) != 0)
-    return "The directory " + brick.path + " is not the brick: it has no .voldfs. Is its disk mounted?";
+    return "The directory " + brick.path +
+           " is not a brick, because it contains no .voldfs directory. Is its disk mounted?";
   const auto server = locks_.process_of_brick(brick.path);
   // It is ended, and started again where the map has it. Its clients know where that is, and wait for it meanwhile.
   if (server && pusher_.listens_at_old_address(brick.id, *server)) {
@@ -383,8 +384,9 @@ std::string Reconciler::bring_up(const Volume& volume, const BrickInstance& bric
     return "The brick " + brick.path + " is moving to its new address, " + endpoint_of(brick) + ".";
   }
   if (server && pusher_.awaits_unmount(brick.id, *server))
-    return "The brick " + brick.path + " switches between plain and replicated when it has no mount. Unmount those " +
-           "that this lists: voldctl volume status " + volume.map.name + " clients.";
+    return "The brick " + brick.path +
+           " cannot switch between plain and replicated while the volume is mounted. Unmount it on the clients " +
+           "that this command lists: voldctl volume status " + volume.map.name + " clients.";
   if (server && pusher_.is_of_other_kind(brick.id, *server)) {  // it converts its directory when it starts
     supervisor_.bring_down(brick.id, server, brick.path);
     stopping_since_ms_[brick.id] = boottime_ms();
@@ -418,10 +420,10 @@ std::string Reconciler::prepare(const BrickInstance& brick) {
   if (!is_made) {
     const std::string disk = noted->substr(0, noted->find('\n'));
     if (mount_point_of(brick.path).size() < disk.size())
-      return "The brick directory " + brick.path + " is to be made on the file system at " + disk +
-             ", which is missing. Is its disk mounted? If it is to be made nevertheless: rm " + note;
+      return "The brick directory " + brick.path + " must be created on the file system at " + disk +
+             ", which is not mounted. Mount the disk. To create the brick without that disk, run: rm " + note;
     if (const auto made = make_brick_directory(brick.path); !made)
-      return "Could not make " + brick.path + ": " + std::strerror(made.error().code) + ".";
+      return "Could not create " + brick.path + ": " + std::strerror(made.error().code) + ".";
   }
   const std::string now = directory_identity(brick.path);
   if (now.empty()) return "The brick directory " + brick.path + " is missing. Is its disk mounted?";
@@ -432,7 +434,8 @@ std::string Reconciler::prepare(const BrickInstance& brick) {
   }
   if (now == *noted || is_brick(brick.path)) return "";
   return "The directory " + brick.path +
-         " is not the one that was there when the volume was started first. Is its disk mounted? If it is to become the brick nevertheless: rm " +
+         " is not the same directory as when the volume was first started. Is its disk mounted? To use this directory "
+         "as the brick anyway, run: rm " +
          note;
 }
 

@@ -100,7 +100,7 @@ void Watch::look_at_place(const ClusterState& state) {
       me && (me->address != here.address || me->api_port != here.api_port || me->raft_port != here.raft_port);
   if (elsewhere && !elsewhere_)
     spdlog::warn(
-        "peers_look_elsewhere listen={}:{} raft_port={} known={}:{} known_raft_port={} mend=\"voldctl doctor tells\"",
+        "peers_look_elsewhere listen={}:{} raft_port={} known={}:{} known_raft_port={} mend=\"run voldctl doctor\"",
         here.address, here.api_port, here.raft_port, me->address, me->api_port, me->raft_port);
   elsewhere_ = elsewhere;
 }

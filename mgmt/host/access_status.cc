@@ -23,7 +23,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr uint32_t kAskAccessMs = 2000;
-constexpr const char* kUpdateBrick = "Update voldfs there, and restart the brick.";
+constexpr const char* kUpdateBrick = "Update voldfs on its server, and restart the brick.";
 
 // A brick that is down or older, or a mount that has not come back after a restart, may hide a clear connection.
 bool all_know_tls(const status::Bricks& bricks) {
@@ -43,8 +43,10 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
   } else if (live.map_version.held.value_or(map.version) != map.version) {
     findings.push_back(finding(
         "warning", "maps",
-        fmt::format("{} has another map than this node, and may not enforce {}.", subject, fmt::join(rules, ", ")),
-        "It gets the map from voldmgmt on " + brick.node + ". Start that, if it is down."));
+        fmt::format("{} has a different version of the volume configuration than this server, and may not enforce {}.",
+                    subject, fmt::join(rules, ", ")),
+        "The brick gets its configuration from voldmgmt on " + brick.node +
+            ". Start voldmgmt there if it is not running."));
   }
 }
 
@@ -53,19 +55,20 @@ void examine_volume_access(const dht::VolumeMap& map, const status::Bricks& all_
   for (const BrickInstance& brick : instances_of(map))
     examine_rules(map, brick, bricks[brick.id.uuid()] = all_bricks.of(brick.id), report.findings);
   if (const auto hosts = mounts_with_previous_secret(bricks); !hosts.empty()) {
-    report.findings.push_back(finding(
-        "warning", "bricks",
-        fmt::format("Mounts of volume {} still use its previous secret, on {}.", map.name, fmt::join(hosts, ", ")),
-        fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} there, before the "
-                    "period ends.{1}",
-                    map.name,
-                    older_mounts(bricks).empty()
-                        ? ""
-                        : " A host with an older release needs the previous secret until then.")));
+    report.findings.push_back(
+        finding("warning", "bricks",
+                fmt::format("Mounts of volume {} still use the previous secret. They are on {}.", map.name,
+                            fmt::join(hosts, ", ")),
+                fmt::format("Before the previous secret expires, save the output of `voldctl volume secret {0}` as "
+                            "/etc/voldfs/secrets/{0} on these clients.{1}",
+                            map.name,
+                            older_mounts(bricks).empty()
+                                ? ""
+                                : " A client that runs an older release must keep the previous secret until then.")));
   }
   if (kEncryptionOption.in(map.options) == EncryptionChoice::kOn && all_know_tls(bricks)) {
     report.advice.push_back(
-        {{"what", "Volume " + map.name + " does not require encryption, though all its clients can use it."},
+        {{"what", "Volume " + map.name + " does not require encryption, although all its clients support it."},
          {"mend", fmt::format("To require it: voldctl volume set {} {} required", map.name, kEncryptionOption.key)}});
   }
 }

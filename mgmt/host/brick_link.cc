@@ -31,7 +31,8 @@ status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDeta
   brick.origin = {};
   if (detail != BrickDetail::kCounters) brick.operations = {}, brick.uptime_s = brick.open_files = {};
   if (brick.disk.has_value()) note_disk(contact.brick.path, parse_disk_health(brick.disk->word), brick);
-  if (brick.replica->erased) brick.trouble = "The brick " + contact.brick.path + " has left its set. " + kErasedRemedy;
+  if (brick.replica->erased)
+    brick.trouble = "The brick " + contact.brick.path + " has left its replica set. " + kErasedRemedy;
   return brick;
 }
 
@@ -86,9 +87,10 @@ Explained<json> command_replica(const BrickContact& replica, const json& command
   const std::string name = replica.brick.node + ":" + replica.brick.path;
   const auto answer = call_brick(replica, timeout_ms, wire::Op::kReplicaCommand, command.dump());
   if (!answer)
-    return explain("Brick " + name + " does not answer: " + std::generic_category().message(answer.error().code) + ".");
+    return explain("Brick " + name +
+                   " is offline or does not respond: " + std::generic_category().message(answer.error().code) + ".");
   const json reply = parse_json_or_null(*answer, kSmallJson);
-  if (!reply.is_object()) return explain("The answer of brick " + name + " cannot be read.");
+  if (!reply.is_object()) return explain("The reply from brick " + name + " is not valid.");
   return reply.contains("error") ? explain(text_in(reply, "error")) : Explained<json>(reply);
 }
 

@@ -29,7 +29,8 @@ namespace fs = std::filesystem;
 Explained<BrickSpec> parse_brick(std::string_view text) {
   const size_t colon = text.find(":/");
   if (colon == std::string_view::npos || colon == 0)
-    return explain("\"" + std::string(text) + "\" is not a brick: a brick is HOST:/PATH, as in server1:/data/brick1.");
+    return explain("\"" + std::string(text) +
+                   "\" is not a valid brick. Specify a brick as HOST:/PATH, for example server1:/data/brick1.");
   BrickSpec spec{std::string(text.substr(0, colon)), fs::path(text.substr(colon + 1)).lexically_normal().string()};
   while (spec.path.size() > 1 && spec.path.ends_with('/')) spec.path.pop_back();
   if (spec.path.starts_with("//")) spec.path.erase(0, 1);
@@ -47,7 +48,7 @@ bool names_brick(std::string_view text, const std::string& node, const std::stri
 Explained<void> check_new_brick_path(const std::string& path) {
   if (std::ranges::none_of(path, [](unsigned char c) { return c < ' ' || c == 0x7f; })) return {};
   return explain("The brick path " + quote_for_message(path) +
-                 " has a line break or another control character. Choose another directory.");
+                 " contains a line break or another control character. Choose another directory.");
 }
 
 // Refuses what the brick would refuse at its first start. What this process has no right to try is left to the brick.
@@ -73,9 +74,9 @@ static Explained<void> check_container(const std::string& brick, bool force) {
   std::ifstream("/run/systemd/container") >> kind;
   if (kind != "lxc" || force) return {};
   return explain("Brick " + brick +
-                 ": this node is an LXC container, and LXC by default forbids the system call open_by_handle_at, which "
-                 "a brick needs. Put the brick on the host or in a virtual machine. If the container is privileged and "
-                 "allows the call, say `force`.");
+                 ": this server is an LXC container. By default, LXC forbids the system call open_by_handle_at, which "
+                 "a brick requires. Put the brick outside the container or in a virtual machine. If the container is "
+                 "privileged and allows the call, add `force`.");
 }
 
 // Without symbolic links, as far as the path exists.
@@ -107,33 +108,37 @@ static Explained<void> check_brick_path(const std::string& path, bool force) {
   struct stat root {};
   const fs::path above = fs::path(path).parent_path();
   if (::stat(above.c_str(), &parent) != 0)
-    return refuse("the directory above it, " + above.string() +
-                  ", does not exist. Make it, or mount the disk that should be there.");
+    return refuse("its parent directory, " + above.string() +
+                  ", does not exist. Create it, or mount the disk that belongs there.");
   if (!S_ISDIR(parent.st_mode)) return refuse(above.string() + " is not a directory.");
   const bool there = ::stat(path.c_str(), &brick) == 0;
   if (!there && errno != ENOENT) return refuse(std::string(std::strerror(errno)) + ".");
-  if (!there && ::lstat(path.c_str(), &brick) == 0) return refuse("it is a symbolic link that leads to nothing.");
+  if (!there && ::lstat(path.c_str(), &brick) == 0) return refuse("it is a dangling symbolic link.");
   if (there && !S_ISDIR(brick.st_mode)) return refuse("it is not a directory.");
   for (const fs::path& spelling : {fs::path(path), resolved(path)}) {
     const fs::path other = brick_around(spelling);
     if (other == spelling)
       return refuse(
-          "it is already part of a volume (it has a .voldfs). If that was deleted, it comes back with its files: voldctl backup FILE --from-bricks " +
-          path + ", then voldctl restore FILE. If nobody wants them, empty the directory, .voldfs included.");
-    if (!other.empty()) return refuse("it lies in the brick " + other.string() + ".");
+          "it is already part of a volume (it contains .voldfs). To recover a deleted volume with its files, run "
+          "voldctl backup FILE --from-bricks " +
+          path +
+          ", and then voldctl restore FILE. If the files are not needed, empty the directory, including .voldfs.");
+    if (!other.empty()) return refuse("it is located inside the brick " + other.string() + ".");
   }
   if (const std::string use = there ? former_use(path) : ""; !use.empty()) return refuse(use);
   if (::stat("/", &root) == 0 && (there ? brick : parent).st_dev == root.st_dev && !force)
     return refuse(
-        "it is on the root file system, which a full brick would fill. Mount a disk there first, or say `force`.");
+        "it is on the root file system, which the volume's files could fill. Mount a disk there first, or add "
+        "`force`.");
   if (there && brick.st_dev != parent.st_dev && !force)
     return refuse(
-        "it is a mount point itself; an unmounted disk would look like an empty brick. Use a directory in it, or say `force`.");
+        "it is a mount point, so an unmounted disk would look like an empty brick. Use a subdirectory, or add "
+        "`force`.");
   struct statvfs space {};
   if (::statvfs(there ? path.c_str() : above.c_str(), &space) != 0)
-    return refuse(std::string("its file system cannot be asked: ") + std::strerror(errno) + ".");
+    return refuse(std::string("its file system cannot be queried: ") + std::strerror(errno) + ".");
   if (space.f_flag & ST_RDONLY) return refuse("its file system is read-only.");
-  if (space.f_blocks == 0) return refuse("its file system holds no files of users.");
+  if (space.f_blocks == 0) return refuse("its file system reports a size of zero, and cannot store files.");
   if (!is_above_min_free(space, kDefaultMinFreePercent)) return refuse("its file system is full.");
   if (auto allowed = check_container(path, force); !allowed) return allowed;
   // Without CAP_FOWNER, the time of another user's directory could not be put back.
@@ -175,8 +180,9 @@ std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths
     const fs::path real = resolved(path);
     const auto nested = std::ranges::find_if(earlier, [&](const auto& each) { return are_nested(each.second, real); });
     if (nested != earlier.end()) {
-      refusals.push_back("Brick " + path + ": it is the same directory as " + nested->first +
-                         ", or one lies in the other. Follow the symbolic links, and choose another directory.");
+      refusals.push_back(
+          "Brick " + path + ": it is the same directory as " + nested->first +
+          ", or one is located inside the other. Check the symbolic links, and choose another directory.");
       continue;
     }
     earlier.emplace(path, real);
@@ -184,7 +190,7 @@ std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths
     if (!is_first && !force)
       refusals.push_back(
           "Brick " + path + ": it is on the same file system as " + at->second +
-          ": the two would share one disk's room, and be lost together. Use another disk, or say `force`.");
+          ", so both bricks would share its free space and fail together. Use another disk, or add `force`.");
   }
   return refusals;
 }

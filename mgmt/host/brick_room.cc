@@ -94,8 +94,8 @@ Explained<void> check_room_to_leave(const std::vector<BrickRoom>& bricks, unsign
   for (const BrickRoom& brick : bricks) needed += brick.leaving && !room_by_disk.contains(brick.disk) ? brick.used : 0;
   for (const auto& [disk, bytes] : room_by_disk) room += bytes;
   if (needed <= room) return {};
-  return explain("Nothing was changed: there is too little room. " + mebibytes_text(needed) +
-                 " must move, and the other bricks have " + mebibytes_text(room) +
+  return explain("Nothing was changed: there is not enough free space. " + mebibytes_text(needed) +
+                 " must be moved, but the other bricks have only " + mebibytes_text(room) +
                  " free above brick.min-free. Add a brick, or remove files first.");
 }
 
@@ -106,8 +106,8 @@ Explained<void> check_room_to_copy(const std::vector<PlannedCopy>& copies) {
     needed += std::min(from.used, from.total - std::min(from.total, from.free));  // the disk may compress
     const bool is_as_large_and_empty = to.total >= from.total && to.free >= to.total / 100 * kEmptyFreePercent;
     if (needed <= (is_as_large_and_empty ? to.total : to.free)) continue;
-    return explain("Nothing was changed: there is too little room for brick " + name + ". Its disk must take " +
-                   mebibytes_text(needed) + ", and has " + mebibytes_text(to.free) +
+    return explain("Nothing was changed: there is not enough free space for brick " + name + ". Its disk must store " +
+                   mebibytes_text(needed) + ", but has only " + mebibytes_text(to.free) +
                    " free. Choose a larger disk, or remove files first.");
   }
   return {};

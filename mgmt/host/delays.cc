@@ -11,7 +11,7 @@ namespace {
 constexpr int64_t kReplicaWaitMs = 3'000;
 constexpr int64_t kRequestWaitMs = 7'000;  // longer than a silent mount's grants can hold a request up
 constexpr const char* kCheckLink =
-    "Check the speed and the MTU of its network port, and its cable (ethtool, ping -M do -s SIZE).";
+    "Check the speed, the MTU and the cable of its server's network interface (ethtool, ping -M do -s SIZE).";
 constexpr const char* kCheckDisk =
     "Check its disk (dmesg, iostat -x, smartctl), and the load and the network of its server.";
 
@@ -27,25 +27,28 @@ std::set<std::string> hosts_losing_frames(const status::Brick& serving) {
 void examine_paths(const std::string& volume, const BrickInstance& brick, const std::string& subject,
                    const SetStatus& set, const status::Brick& live, Json& findings) {
   if (live.replica->misses_mounts)
-    findings.push_back(
-        finding("warning", "ports", subject + "has given up the primary's role, because mounts cannot reach it.",
-                fmt::format("Check its link to the clients' network and the MTU there, and open its port {} to them.",
-                            brick.port)));
+    findings.push_back(finding(
+        "warning", "ports", subject + "has handed over the primary role, because mounts cannot reach it.",
+        fmt::format(
+            "Check its server's connection to the client network, including the MTU, and open port {} to the clients.",
+            brick.port)));
   const std::set<std::string> losing = hosts_losing_frames(live);
   if (!losing.empty())
     findings.push_back(finding(
         "error", "ports",
-        printable(fmt::format("{}cannot exchange large packets with {}, so reads and writes from there hang.", subject,
-                              fmt::join(losing, ", "))),
-        "Check the MTU of the network ports at both ends, and of the switches between them (ping -M do -s SIZE)."));
+        printable(fmt::format("{}cannot exchange large packets with {}, so reads and writes from those clients hang.",
+                              subject, fmt::join(losing, ", "))),
+        "Check the MTU of the network interfaces at both ends, and of the switches between them (ping -M do -s "
+        "SIZE)."));
   std::set<std::string> hosts = brick.id == set.primary.id ? hosts_without_primary(set) : std::set<std::string>();
   for (const std::string& host : losing) hosts.erase(host);
   if (hosts.empty()) return;
   findings.push_back(finding(
       "error", "ports",
-      printable(fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject, fmt::join(hosts, ", "))),
-      fmt::format("Open its port {} to them. Until then: voldctl volume hand-over {} {}", brick.port, volume,
-                  name_of(brick))));
+      printable(fmt::format("{}is the primary, but mounts on {} cannot reach it.", subject, fmt::join(hosts, ", "))),
+      fmt::format("Open port {} to these clients. Until then, hand over the primary role to another replica: voldctl "
+                  "volume hand-over {} {}",
+                  brick.port, volume, name_of(brick))));
 }
 
 }  // namespace
@@ -57,19 +60,18 @@ std::vector<Delay> delays_in(const dht::BrickEntry& brick, const status::Bricks&
     const char* const mend = peer.slow == status::Slowness::kLink ? kCheckLink : kCheckDisk;
     if (peer.wait_ms >= kReplicaWaitMs)
       delays.push_back(
-          {peer.id, fmt::format("is slow, and has held up clients for {} s.", peer.wait_ms / 1000), mend, true});
+          {peer.id, fmt::format("is slow, and has kept clients waiting for {} s.", peer.wait_ms / 1000), mend, true});
     else if (!peer.slow.word.empty())
       delays.push_back(
-          {peer.id, fmt::format("has a far slower {} than the other replicas.", printable(peer.slow.word)), mend});
+          {peer.id, fmt::format("has a much slower {} than the other replicas.", printable(peer.slow.word)), mend});
   }
   if (*serving.longest_request_ms >= kRequestWaitMs && std::ranges::none_of(delays, &Delay::holds_up_clients))
-    delays.push_back(
-        {serving.replica->answers() ? serving.replica->id : brick.id,
-         fmt::format("is slow, and has not answered a request for {} s.", *serving.longest_request_ms / 1000),
-         kCheckDisk, true});
+    delays.push_back({serving.replica->answers() ? serving.replica->id : brick.id,
+                      fmt::format("is slow. A request has been waiting for {} s.", *serving.longest_request_ms / 1000),
+                      kCheckDisk, true});
   for (const ReplicaEntry& replica : brick.replicas) {
     if (bricks.of(replica.id).replica->reads_slowly && std::ranges::count(delays, replica.id, &Delay::instance) == 0)
-      delays.push_back({replica.id, "has a disk that has become slow to read.", kCheckDisk});
+      delays.push_back({replica.id, "has a disk on which reads have become slow.", kCheckDisk});
   }
   return delays;
 }

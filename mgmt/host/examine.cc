@@ -79,44 +79,47 @@ void Examination::examine_files() {
   const std::string secret = options_.conf_dir + "/secret";
   if (::stat(secret.c_str(), &st) != 0)
     say("error", "state", "The cluster's secret " + secret + " cannot be read: " + std::strerror(errno) + ".",
-        "Copy it from another node of the cluster (scp -p).");
+        "Copy it from another server of the cluster (scp -p).");
   else if ((st.st_mode & 077) != 0)
-    say("error", "state", secret + " can be read by others than root.", "chmod 600 " + secret);
+    say("error", "state", secret + " is accessible to users other than root.", "chmod 600 " + secret);
   struct statvfs space {};
   if (::statvfs(options_.state_dir.c_str(), &space) != 0)
     say("error", "state",
-        "The state directory " + options_.state_dir + " cannot be looked at: " + std::strerror(errno) + ".",
-        "Start voldmgmt, which makes it, or mount its disk.");
+        "The state directory " + options_.state_dir + " cannot be accessed: " + std::strerror(errno) + ".",
+        "Mount its disk, or start voldmgmt, which creates the directory.");
   else if (space.f_flag & ST_RDONLY)
     say("error", "state",
         "The file system of " + options_.state_dir +
-            " is read-only: no change of the cluster can be kept on this node.",
-        "Look at the kernel's log (dmesg), then mount it writable.");
+            " is read-only, so this server cannot store changes to the cluster configuration.",
+        "Check the kernel log (dmesg), and then remount the file system read-write.");
   else if (uint64_t{space.f_bavail} * space.f_frsize < kStateSpaceMin)
     say("error", "state",
         "The file system of " + options_.state_dir + " is nearly full (" +
             std::to_string(uint64_t{space.f_bavail} * space.f_frsize >> 20) + " MiB left).",
-        "Make room there: without it this node takes no part in changes.");
+        "Free some disk space there. If it runs out, this server cannot take part in configuration changes.");
   std::error_code ignored;
   const std::string aside = options_.state_dir + "/log.lost";
   if (fs::exists(aside, ignored))
-    say("warning", "state", "A log that was lost or damaged was set aside as " + aside + ".",
-        "This node has taken everything from its peers again. Look for the cause (a full or failing disk?); then: rm -r " +
+    say("warning", "state",
+        "A damaged or incomplete Raft log (the history of the cluster configuration) was moved to " + aside + ".",
+        "This server has fetched the configuration from the other servers again. Look for the cause, such as a full or "
+        "failing disk, and then run: rm -r " +
             aside);
   if (const auto state = read_document(options_.state_dir + "/state.json"); !state && state.error().code == EBADMSG)
     say("error", "state", options_.state_dir + "/state.json is damaged or was edited.",
-        "Start voldmgmt: it writes it again.");
+        "Start voldmgmt, which rewrites the file.");
 }
 
 void Examination::examine_address() {
   if (state_.cluster.is_none())
-    return say("error", "peers", "This node waits for the cluster's log, and knows nothing yet.",
-               "Its peers send it. If this stays: is port " + std::to_string(options_.raft_port) +
-                   " open between all nodes? If none of them has the log any more: voldctl restore.");
+    return say("error", "peers", "This server has not received the cluster configuration yet.",
+               "The other servers send it automatically. If this persists, check that port " +
+                   std::to_string(options_.raft_port) +
+                   " is open between all servers. If no server has the configuration anymore, use voldctl restore.");
   const Peer* me = state_.peer(options_.node);
   if (!me)
-    return say("error", "peers", "This node is not a peer of the cluster that it knows.",
-               "Take it in again, on another node: voldctl peer probe ADDRESS.");
+    return say("error", "peers", "This server is not listed as a member in its own cluster configuration.",
+               "To add it again, run this on another server: voldctl peer probe ADDRESS.");
   if (options_.address.empty()) return;
   const auto place = [](const std::string& address, uint16_t api_port, uint16_t raft_port) {
     const bool six = address.find(':') != std::string::npos;
@@ -128,24 +131,25 @@ void Examination::examine_address() {
   // It came late, or other flags were given.
   const bool can_return = me->address != options_.address && has_address(me->address);
   if (here != known)
-    say("error", "peers", "The daemon listens on " + here + ", and the cluster looks for it at " + known + ".",
-        (can_return ? "This host has that address: systemctl restart voldmgmt, without another --listen in "
-                      "/etc/voldfs/voldmgmt.conf. If the node is to stay where it is now: "
-                    : "") +
+    say("error", "peers", "voldmgmt listens on " + here + ", but the cluster expects it at " + known + ".",
+        (can_return ? "This server has the expected address. To use it, remove any other --listen from "
+                      "/etc/voldfs/voldmgmt.conf, and run: systemctl restart voldmgmt. To keep the current address "
+                      "instead, run: "
+                    : "To update the address, run: ") +
             std::string("voldctl peer set-address ") + me->name + " " + here +
-            ". If other nodes have moved too, set their addresses here as well.");
+            ". If other servers have moved too, set their addresses from this server as well.");
 }
 
 void Examination::examine_brick(const VolumePtr& volume, const BrickInstance& brick) {
   const std::string name = "Brick " + brick.node + ":" + brick.path + " of volume " + volume->map.name;
   if (!volume->ready.contains(brick.id) && !volume->map.started) return;  // not made yet
   if (volume->offline.contains(brick.id))
-    return say("warning", "bricks", name + ": reset-brick has stopped it.",
-               "When its disk is ready: voldctl volume reset-brick " + volume->map.name + " " + name_of(brick) + " " +
-                   name_of(brick) + " commit");
+    return say("warning", "bricks", name + ": it was stopped by reset-brick.",
+               "When its disk is ready, run: voldctl volume reset-brick " + volume->map.name + " " + name_of(brick) +
+                   " " + name_of(brick) + " commit");
   if (!find_hung({brick.path}).empty())
-    return say("error", "bricks", name + ": its disk does not answer.",
-               "Look at the kernel's log (dmesg). The brick is neither started nor stopped until it does.");
+    return say("error", "bricks", name + ": its disk does not respond.",
+               "Check the kernel log (dmesg). The brick is not started or stopped until the disk responds.");
   const DiskHealth health = disk_health(brick.path);
   if (health != DiskHealth::kOk) say("error", "bricks", name + ": " + disk_fault(health) + ".", kDiskFaultRemedy);
   if (health == DiskHealth::kFailed) return;  // nothing on it can be read
@@ -163,36 +167,37 @@ void Examination::examine_task(const Volume& volume, const BrickInstance& brick,
   // Snapshots that need the brick hold up an automatic commit. The command's refusal names them.
   const bool goes_by_itself = volume.task_notes.auto_commit && !volume.map.options.contains(kSnapshotsOption);
   if (is_leaving(brick))
-    say("warning", "bricks", name + ": it is leaving the volume, and takes no new files.",
-        goes_by_itself ? "It goes by itself when it is empty: " + status
-                       : "When `" + status + "` says completed: " + commit);
+    say("warning", "bricks", name + ": it is being removed from the volume, and accepts no new files.",
+        goes_by_itself ? "It is removed automatically when it is empty. To show the progress: " + status
+                       : "When `" + status + "` shows completed, run: " + commit);
   if (!volume.map.started) return;
   const status::Brick live = ask_bricks({{volume.map.volume, volume.secret, brick}}, kMapTimeoutMs).of(brick.id);
   if (brick.is_replica && !live.replica->serves) return;  // only the primary has a mover
   const MoverStatus mover = MoverStatus::of(brick, live, volume.map.task->id);
-  const std::string task = std::string("the task ") + to_string(volume.map.task->kind);
+  const std::string task = std::string("the ") + to_string(volume.map.task->kind) + " task";
   if (mover.state == TaskState::kNotStarted)
-    say("warning", "bricks", name + ": it has not begun " + task + ".",
-        "It begins within seconds. If this stays, look at the brick's log.");
+    say("warning", "bricks", name + ": it has not started " + task + ".",
+        "The task normally starts within seconds. If this persists, check the brick's log.");
   if (mover.state == TaskState::kInProgress && !mover.waiting.empty())
     say("warning", "bricks",
-        name + ": " + task + " is held up (" + std::to_string(mover.waiting_count) +
-            " waiting). First: " + describe(mover.waiting.front()),
-        "This names all that waits, and why: " + status);
+        name + ": " + task + " is blocked (" + std::to_string(mover.waiting_count) +
+            " waiting). First entry: " + describe(mover.waiting.front()),
+        "To list what is waiting, and why: " + status);
 }
 
 // False: there is nothing more to look at.
 bool Examination::examine_directory(const Volume& volume, const BrickInstance& brick, const std::string& name) {
   if (is_interim(volume, brick.id)) {
-    say("error", "bricks", name + ": its reset is not finished.",
-        "Give the command again: voldctl volume reset-brick " + volume.map.name + " " + name_of(brick) + " " +
+    say("error", "bricks", name + ": its reset-brick has not finished.",
+        "Run the command again: voldctl volume reset-brick " + volume.map.name + " " + name_of(brick) + " " +
             name_of(brick) + " commit");
     return false;
   }
   struct stat st {};
   if (::stat(brick.path.c_str(), &st) != 0) {
     say("error", "bricks", name + ": its directory is missing (" + std::strerror(errno) + ").",
-        "Mount its disk. It is never made again by itself, so that no empty brick takes the place of a full one.");
+        "Mount its disk. The directory is not recreated automatically, so that an empty brick cannot take the place of "
+        "one with data.");
     return false;
   }
   const auto identity = read_file(brick.path + "/.voldfs/brick.json");
@@ -202,21 +207,21 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
       say("error", "bricks",
           name + ": the directory is not a brick (" + brick.path +
               "/.voldfs/brick.json: " + std::strerror(identity.error().code) + ").",
-          "Is another disk, or none, mounted there? With the right disk there, the brick starts by itself. "
-          "If that is lost: " +
-              std::string(brick.is_replica ? "voldctl volume reset-brick." : "see \"A lost disk\" in docs/recovery.md."));
+          "Check that the right disk is mounted there. The brick then starts automatically. If the disk is lost, " +
+              std::string(brick.is_replica ? "use voldctl volume reset-brick."
+                                           : "see \"A lost disk\" in docs/recovery.md."));
     return false;
   }
   const Json json = parse_json_or_null(*identity, kSmallJson);
   const bool has_id = json.contains("brick") && json.at("brick").is_string();
   if (!has_id || json.value("brick", "") != brick.brick_id.uuid())
     say("error", "bricks",
-        name + ": the directory holds another brick (" +
+        name + ": the directory contains a different brick (" +
             (has_id ? json.value("brick", "?") : "damaged brick.json") + ", not " + brick.brick_id.uuid() + ").",
         "Mount the disk that belongs there.");
   else if (const Id voter = voter_at(brick.path);
            brick.is_replica && !voter.is_none() && !is_same_replica(voter, brick.id))
-    say("error", "bricks", name + ": the directory holds another replica of its set.",
+    say("error", "bricks", name + ": the directory contains a different replica of the same set.",
         "Mount the disk that belongs there.");
   struct statvfs space {};
   if (::statvfs(brick.path.c_str(), &space) == 0) {
@@ -230,16 +235,18 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
   char value[64];
   const int failed = ::getxattr(brick.path.c_str(), store::kXattrId, value, sizeof value) < 0 ? errno : 0;
   if (failed == ENOTSUP || failed == EOPNOTSUPP)
-    say("error", "attributes", name + ": its file system has no extended attributes of the trusted kind.",
-        "Use ext4, xfs, btrfs or ZFS; an overlay or network file system will not do.");
+    say("error", "attributes", name + ": its file system does not support trusted.* extended attributes.",
+        "Use ext4, xfs, btrfs or ZFS. Overlay and network file systems are not supported.");
   else if (failed == ENODATA && !may_see_trusted())
-    say("warning", "attributes", name + ": the attributes of its root cannot be read without CAP_SYS_ADMIN.",
-        "Run this as root; a unit of systemd that takes it away is to have it in CapabilityBoundingSet=.");
+    say("warning", "attributes",
+        name + ": the extended attributes of its top directory cannot be read without CAP_SYS_ADMIN.",
+        "Run the command as root. If a systemd unit drops that capability, add it to CapabilityBoundingSet=.");
   else if (failed == ENODATA)
     say("error", "attributes",
-        name + ": its root has lost its attributes (" + std::string(store::kXattrId) +
-            "); were its files copied without them?",
-        "Copy them again with their attributes (rsync -aHAX, cp -a), or adopt them as new files in a new volume.");
+        name + ": its top directory has lost its extended attributes (" + std::string(store::kXattrId) +
+            "). The files may have been copied without them.",
+        "Copy the files again with their extended attributes (rsync -aHAX, cp -a), or create a new volume that adopts "
+        "them as new files.");
   return true;
 }
 
@@ -248,17 +255,18 @@ void Examination::examine_process(const Volume& volume, const BrickInstance& bri
   const auto trouble = options_.troubles.find(brick.id);
   if (trouble != options_.troubles.end())
     say("error", "bricks", name + ": " + trouble->second,
-        "Look at the brick's log, /var/log/voldfs/brick-" + brick.id.uuid() + ".log or journalctl -u voldbrick@" +
+        "Check the brick's log: /var/log/voldfs/brick-" + brick.id.uuid() + ".log or journalctl -u voldbrick@" +
             brick.id.uuid());
   else if (volume.map.started && !server)
-    say("error", "bricks", name + ": nobody serves it.",
+    say("error", "bricks", name + ": it is offline, because no voldbrick process is running for it.",
         options_.address.empty()
-            ? "Start voldmgmt, or the brick by hand: systemctl start voldbrick@" + brick.id.uuid()
-            : "voldmgmt starts it within seconds; if this stays: journalctl -u voldbrick@" + brick.id.uuid());
+            ? "Start voldmgmt, or start the brick manually: systemctl start voldbrick@" + brick.id.uuid()
+            : "voldmgmt normally starts it within seconds. If this persists, check its log: journalctl -u voldbrick@" +
+                  brick.id.uuid());
   if (!volume.map.started && server)
     say("warning", "bricks",
-        name + ": it is served (process " + std::to_string(*server) + "), though its volume is stopped.",
-        "voldmgmt ends it; if this stays: kill " + std::to_string(*server));
+        name + ": it is running (process " + std::to_string(*server) + "), although its volume is stopped.",
+        "voldmgmt normally stops it. If this persists, run: kill " + std::to_string(*server));
   if (server) {
     std::string program;
     std::ifstream("/proc/" + std::to_string(*server) + "/comm") >> program;
@@ -267,7 +275,7 @@ void Examination::examine_process(const Volume& volume, const BrickInstance& bri
       say("warning", "locks",
           name + ": its lock is held by process " + std::to_string(*server) + " (" + program +
               "), which is not a voldbrick.",
-          "End that process: as long as it holds the lock, the brick cannot be served.");
+          "Terminate that process. The brick cannot start while another process holds its lock.");
   }
   examine_port(brick, name, server.has_value());
 }
@@ -290,10 +298,10 @@ void Examination::examine_port(const BrickInstance& brick, const std::string& na
   const bool listened = at->second.contains(brick.port);
   if (!served && listened)
     say("error", "ports", name + ": another program listens on its port " + port + ".",
-        "ss -ltnp 'sport = :" + port + "' names it. End it, or give it another port.");
+        "Find the program with ss -ltnp 'sport = :" + port + "'. Stop it, or configure it to use another port.");
   if (served && !listened)
-    say("warning", "ports", name + ": it runs, and does not listen on its port " + port + " yet.",
-        "It may just be starting; if this stays, look at its log.");
+    say("warning", "ports", name + ": it is running, but is not listening on its port " + port + " yet.",
+        "It may still be starting. If this persists, check the brick's log.");
   int low = 0, high = 0;
   std::ifstream("/proc/sys/net/ipv4/ip_local_port_range") >> low >> high;
   if (low > 0 && brick.port >= low && brick.port <= high) {
@@ -301,9 +309,10 @@ void Examination::examine_port(const BrickInstance& brick, const std::string& na
     std::getline(std::ifstream("/proc/sys/net/ipv4/ip_local_reserved_ports"), reserved);
     if (!in_ranges(reserved, brick.port))
       say("warning", "ports",
-          name + ": its port " + port + " is one that the kernel gives to outgoing connections (" +
-              std::to_string(low) + " to " + std::to_string(high) + "), so that it may be taken when the brick starts.",
-          "sysctl net.ipv4.ip_local_reserved_ports=" + (reserved.empty() ? "" : reserved + ",") + port);
+          name + ": its port " + port + " is in the range that the kernel uses for outgoing connections (" +
+              std::to_string(low) + " to " + std::to_string(high) + "), so it may be in use when the brick starts.",
+          "Reserve the port: sysctl net.ipv4.ip_local_reserved_ports=" + (reserved.empty() ? "" : reserved + ",") +
+              port);
   }
 }
 
@@ -313,30 +322,34 @@ void Examination::examine_map(const VolumePtr& volume, const BrickInstance& bric
   if (text.empty()) text = read_file(brick.path + "/.voldfs/map.json").value_or("");
   const auto map = dht::VolumeMap::parse(text);
   if (!map)
-    return say("error", "maps", name + ": the map that it has cannot be read: " + map.error(),
-               "Remove " + brick.path + "/.voldfs/map.json while the brick is down; it takes the map of --map.");
+    return say(
+        "error", "maps", name + ": its volume map cannot be read: " + map.error(),
+        "Remove " + brick.path +
+            "/.voldfs/map.json while the brick is stopped. The brick then loads the file that its --map flag names.");
   switch (dht::compare_maps(volume->map, *map)) {
     case MapOrder::kSame:
     case MapOrder::kOlder: break;  // it is handed the newer one
     case MapOrder::kNewer:
       say("warning", "maps",
-          name + ": its map (version " + std::to_string(map->version) +
-              ") is newer than the one that this node knows (" + std::to_string(volume->map.version) + ").",
-          "This node is behind its cluster, or was restored from an old copy. It catches up when it reaches a majority.");
+          name + ": its volume map (version " + std::to_string(map->version) +
+              ") is newer than this server's (version " + std::to_string(volume->map.version) + ").",
+          "This server has missed configuration changes, or was restored from an old backup. It catches up when it can "
+          "reach a majority of the cluster.");
       break;
     case MapOrder::kSibling:
       say("error", "maps",
-          name + ": its map (incarnation " + map->incarnation.uuid() + ") and the cluster's (" +
+          name + ": its volume map (incarnation " + map->incarnation.uuid() + ") and the cluster's (" +
               volume->map.incarnation.uuid() +
-              ") come from two recoveries or restores that know nothing of each other. Mounts refuse one of them.",
-          "Decide which cluster is the right one, and detach or stop the nodes of the other. To give this brick the cluster's map: stop it, remove " +
-              brick.path + "/.voldfs/map.json, start it.");
+              ") come from two independent recoveries or restores. Mounts reject one of them.",
+          "Decide which cluster to keep, and detach or stop the servers of the other one. To make this brick use this "
+          "cluster's volume map, stop the brick, remove " +
+              brick.path + "/.voldfs/map.json, and start the brick again.");
       break;
     case MapOrder::kOtherVolume:
       say("error", "maps",
-          name + ": what listens on " + brick.host + ":" + std::to_string(brick.port) +
-              " or lies in its directory is of another volume (" + map->name + ").",
-          "Mount the disk that belongs there, and end what listens in its place.");
+          name + ": the process that listens on " + brick.host + ":" + std::to_string(brick.port) +
+              ", or the brick directory, belongs to another volume (" + map->name + ").",
+          "Mount the disk that belongs there, and stop any other process that listens on the brick's port.");
       break;
   }
 }

@@ -28,22 +28,25 @@ Json examine_quotas(const dht::VolumeMap& map, const QuotaSurvey& survey, const 
       findings.push_back(
           finding("warning", "bricks", fmt::format("Quotas of volume {} {} {}.", map.name, what, where), mend));
   };
-  const std::string list =
-      fmt::format("Remove files, or raise the limits: voldctl volume quota {} list, and list-objects", map.name);
+  const std::string list = fmt::format(
+      "Remove files, or raise the limits. To show the usage: voldctl volume quota {} list (or list-objects)", map.name);
   warn("are full:", quotas_at_level(survey, QuotaLevel::kFull), list);
   warn("are above their soft limits:", quotas_at_level(survey, QuotaLevel::kAboveSoft), list);
-  warn("lack files that cannot be read or labelled, on", joined(survey.with_failures),
-       "The brick's log names them as quota_not_counted. It tries again by itself; a full disk needs room first.");
-  warn("may not be enforced, because of an older map on", joined(survey.with_older_map),
-       "A brick gets the map from the voldmgmt of its node. Start that, if it is down.");
-  warn("have the rules of release 0.3.0:",
-       map.quotas.nests ? "" : "they do not nest, they count holes, and mv(1) copies directories across their borders",
-       "When all servers are updated: " + quota_upgrade_command(map.name));
+  warn("do not count some files, which cannot be read or assigned to a quota, on", joined(survey.with_failures),
+       "Search the brick's log for quota_not_counted to find the files. The brick retries automatically. If its disk "
+       "is full, free some space first.");
+  warn("may not be enforced, because the volume configuration is out of date on", joined(survey.with_older_map),
+       "A brick gets its configuration from voldmgmt on its server. Start voldmgmt there if it is not running.");
+  warn("still follow the rules of release 0.3.0:",
+       map.quotas.nests ? ""
+                        : "they cannot be nested, holes in sparse files count as used space, and mv(1) copies a "
+                          "directory that it moves into or out of a quota",
+       "After all servers have been updated, run: " + quota_upgrade_command(map.name));
   std::vector<std::string> pinning;
   for (const dht::BrickEntry& brick : map.bricks)
     if (*bricks.of(brick.id).pinned_files != 0) pinning.push_back(name_of(brick));
-  warn("do not hold the files that were opened with passthrough before, on", joined(pinning),
-       "Have the programs on that host open their files again.");
+  warn("are not enforced for files that were already open with passthrough on", joined(pinning),
+       "Make the programs on that server reopen their files, for example by restarting them.");
   return findings;
 }
 

@@ -15,46 +15,50 @@ namespace {
 
 // Null: all is well.
 Json replica_finding(const std::string& volume, const SetStatus& set, const ReplicaEntry& replica) {
-  const std::string name = name_of(replica), follow = "To follow it: voldctl volume heal " + volume + " info";
+  const std::string name = name_of(replica), follow = "To show the progress: voldctl volume heal " + volume + " info";
   const auto say = [&](const char* severity, const std::string& what, const std::string& mend) {
     return finding(severity, "bricks", fmt::format("Replica {} of volume {} {}", name, volume, what), mend);
   };
   if (replica.is_leaving && !replica.is_witness && set.primary.quarantine->unrepaired != 0)
-    return say("warning", "cannot leave while its set has a tie or damage, because it may have the only sound copy.",
-               "This says what to do: voldctl volume quarantine " + volume);
-  if (replica.is_leaving) return say("warning", "is leaving, once the rest of its set is in sync.", follow);
+    return say("warning",
+               "cannot be removed while its set has unrepaired damage or copies that differ without a majority, "
+               "because it may have the only intact copy.",
+               "To list the affected files and what to do about them: voldctl volume quarantine " + volume);
+  if (replica.is_leaving) return say("warning", "will be removed as soon as the rest of its set is in sync.", follow);
   if (replica.id == set.primary.id || set.report(replica.id).erased) return nullptr;
   if (set.is_superseded(replica.id))
-    return say("error", "was left behind by a forced promotion, and is not healed.",
-               fmt::format("voldctl volume reset-brick {0} {1} start; move its directory aside; then: voldctl volume "
-                           "reset-brick {0} {1} {1} commit",
+    return say("error", "was excluded from its set by a forced promotion, and will not be healed.",
+               fmt::format("Run voldctl volume reset-brick {0} {1} start, move the brick directory aside, and then "
+                           "run: voldctl volume reset-brick {0} {1} {1} commit",
                            volume, name));
   const status::Peer peer = set.primary.peer(replica.id);
   if (!peer.reachable)
-    return say(
-        "error", "cannot be reached by its primary.",
-        fmt::format("Bring it back. If it is lost: voldctl volume replace-brick {} {} HOST:/PATH start", volume, name));
+    return say("error", "is offline, or is not reachable from its primary.",
+               fmt::format("Bring it back online. If it is permanently lost, replace it: voldctl volume replace-brick "
+                           "{} {} HOST:/PATH start",
+                           volume, name));
   if (replica.is_witness || set.primary.view->in_sync.contains(replica.id)) return nullptr;
   if (!peer.heal->error.empty())
     return say("error", "cannot be healed: " + printable(peer.heal->error),
-               "Remove the cause. The heal is tried again by itself.");
-  return say("warning", "is not in sync yet.", follow);
+               "Fix the cause. The heal is retried automatically.");
+  return say("warning", "is still out of sync.", follow);
 }
 
 Json link_finding(const std::string& volume, const dht::BrickEntry& brick, const BrokenLink& link) {
   const auto from = std::ranges::find(brick.replicas, link.from, &ReplicaEntry::id);
   const auto to = std::ranges::find(brick.replicas, link.to, &ReplicaEntry::id);
   if (from == brick.replicas.end() || to == brick.replicas.end()) return nullptr;
-  const char* const risk = "The set may stop serving if another replica fails.";
+  const char* const risk = "The set may become unavailable if another replica fails.";
   if (link.passes_small_frames)
-    return finding("error", "ports",
-                   fmt::format("The network drops large packets between replicas {} and {} of volume {}. {}",
-                               name_of(*from), name_of(*to), volume, risk),
-                   "Check the MTU of their network ports, and of the switches between them (ping -M do -s SIZE).");
+    return finding(
+        "error", "ports",
+        fmt::format("The network drops large packets between replicas {} and {} of volume {}. {}", name_of(*from),
+                    name_of(*to), volume, risk),
+        "Check the MTU of both servers' network interfaces, and of the switches between them (ping -M do -s SIZE).");
   return finding(
       "error", "ports",
       fmt::format("Replica {} of volume {} cannot reach replica {}. {}", name_of(*from), volume, name_of(*to), risk),
-      fmt::format("Check the network between {} and {}, and open port {} of {}.", from->host, to->host, to->port,
+      fmt::format("Check the network between {} and {}, and open port {} on {}.", from->host, to->host, to->port,
                   to->host));
 }
 
@@ -67,9 +71,11 @@ void examine_comparisons(const std::string& volume, const std::string& subject, 
   };
   const status::Verification& last = *set.primary.verification;
   if (!last.error.empty())
-    warn("was not verified to the end. " + printable(last.error), "Remove the cause, and verify it again");
+    warn("could not be verified completely. " + printable(last.error),
+         "Fix the cause, and then repeat the verification");
   if (!last.sweep_error.empty())
-    warn("cannot be swept for damage. " + printable(last.sweep_error), "Remove the cause, and verify it");
+    warn("could not complete its metadata sweep, which checks for damage. " + printable(last.sweep_error),
+         "Fix the cause, and then run a verification");
   if (!set.primary.verified_at.has_value()) return;
   const int64_t now = std::time(nullptr);
   // A date in the future comes from a clock that was ahead, and proves nothing. Bricks of 0.4.0 still report those.
@@ -80,12 +86,15 @@ void examine_comparisons(const std::string& volume, const std::string& subject, 
     swept_at = std::max(swept_at, if_past(*report.swept_at));
   }
   if (now - verified_at > kVerifiedDaysMax * kDaySeconds)
-    warn(fmt::format("is overdue for a verification: none is known to have ended in the last {} days.",
+    warn(fmt::format("is overdue for a verification, which compares all data of the replicas. None is known to have "
+                     "finished in the last {} days.",
                      kVerifiedDaysMax),
-         "To run one");
+         "To start a verification");
   else if (now - swept_at > kSweptDaysMax * kDaySeconds)
-    warn(fmt::format("is overdue for a sweep: none is known to have ended in the last {} days.", kSweptDaysMax),
-         "A verification includes one");
+    warn(fmt::format("is overdue for a metadata sweep, which compares the names and attributes on the replicas. None "
+                     "is known to have finished in the last {} days.",
+                     kSweptDaysMax),
+         "Start a verification, which includes a metadata sweep");
 }
 
 void examine_set(const std::string& volume, const dht::BrickEntry& brick, const status::Bricks& bricks,
@@ -95,8 +104,9 @@ void examine_set(const std::string& volume, const dht::BrickEntry& brick, const 
   const SetStatus set = SetStatus::of(brick, bricks);
   if (!set.primary.serves) {
     const SetOutage outage = SetOutage::of(volume, brick, bricks);
-    findings.push_back(
-        finding("error", "bricks", subject + " does not serve its files. It waits for " + outage.awaited, outage.mend));
+    findings.push_back(finding("error", "bricks",
+                               subject + " is down, so its files are unavailable. It is waiting for " + outage.awaited,
+                               outage.mend));
   }
   if (!set.has_current_primary()) return;  // without one, no replica can be healed or replaced
   for (const ReplicaEntry& replica : brick.replicas) {
@@ -110,7 +120,7 @@ void examine_set(const std::string& volume, const dht::BrickEntry& brick, const 
     findings.push_back(finding(
         "error", "bricks",
         fmt::format("{} has copies that differ ({} not repaired).", subject, set.primary.verification->unrepaired()),
-        "Choose the right copy. This lists them: " + info));
+        "Choose the correct copy. To list the differences: " + info));
 }
 
 }  // namespace
@@ -123,8 +133,10 @@ Json examine_sets(const ClusterState& state, const status::Bricks& bricks) {
     }
     if (std::ranges::none_of(volume->map.bricks, is_becoming_plain)) continue;
     if (const std::string mounts = list_mounts(volume->map, bricks); !mounts.empty())
-      findings.push_back(finding("warning", "bricks", "Volume " + name + " waits for its switch to plain bricks.",
-                                 "Unmount it on " + mounts + "."));
+      findings.push_back(
+          finding("warning", "bricks",
+                  "Volume " + name + " cannot switch to plain bricks (without replicas) while it is mounted.",
+                  "Unmount it on " + mounts + "."));
   }
   return findings;
 }

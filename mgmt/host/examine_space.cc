@@ -33,7 +33,7 @@ struct Supply {
 std::string further_remedies(const dht::VolumeMap& map, uint64_t min_free_percent) {
   std::string text;
   if (map.options.contains(kSnapshotsOption))
-    text += " Neither rm nor a rebalance frees what snapshots need, so delete the oldest first.";
+    text += " Neither rm nor a rebalance frees the space that snapshots use, so delete the oldest snapshots first.";
   if (const uint64_t usual = kMinFreeOption.in({}); min_free_percent > usual)
     text += fmt::format(" To use more of the disk: voldctl volume set {} {} {}", map.name, kMinFreeOption.key, usual);
   return text;
@@ -56,21 +56,23 @@ Json examine_space(const dht::VolumeMap& map, const BrickInstance& brick, const 
   const bool refuses_writes = brick.is_replica || map.options.contains(kSnapshotsOption);
   if (blocks.is_used_up(min_free, kFullMarginBytes / std::max<uint64_t>(disk.f_frsize, 1)))
     say("error",
-        fmt::format("it is full. {} % of its file system is free{}. It takes no new files, and writes that need space "
-                    "fail with ENOSPC{}.",
-                    blocks.free_percent(), limit, refuses_writes ? "" : " when the rest is used up"),
+        fmt::format("it is full. {} % of its file system is free{}. It accepts no new files, and writes that need more "
+                    "space fail with ENOSPC{}.",
+                    blocks.free_percent(), limit, refuses_writes ? "" : " once the remaining space is used up"),
         for_space);
   else if (blocks.is_below(std::max(kLowSpacePercent, min_free + kWarningLeadPercent)))
     say("warning", fmt::format("only {} % of its file system is free{}.", blocks.free_percent(), limit), for_space);
 
   const Supply inodes{disk.f_favail, disk.f_files};
   const char* const for_inodes =
-      "Without inodes, new names that hash to it fail with ENOSPC, whatever other bricks have free. Remove files, "
-      "enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance.";
+      "When a brick has no free inodes, creating a name that hashes to it fails with ENOSPC, even if other bricks have "
+      "free inodes. Remove files, enlarge its file system, or lower its weight (voldctl volume set-weight) and "
+      "rebalance.";
   const uint64_t low_inodes = std::max(kLowInodesPercent, min_free + kWarningLeadPercent);
   if (inodes.is_used_up(min_free, kFullMarginInodes))
     say("error",
-        fmt::format("it is full. {} % of its inodes are free{}. It takes no new files.", inodes.free_percent(), limit),
+        fmt::format("it is full. {} % of its inodes are free{}. It accepts no new files.", inodes.free_percent(),
+                    limit),
         for_inodes);
   else if (inodes.is_below(low_inodes))
     say("warning", fmt::format("fewer than {} % of its inodes are free.", low_inodes), for_inodes);

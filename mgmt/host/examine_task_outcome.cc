@@ -23,7 +23,8 @@ Json stopped_task_finding(const dht::VolumeMap& map) {
   return finding("warning", "bricks",
                  fmt::format("The {} of volume {} was stopped, so its files may be spread unevenly.",
                              is_removal ? "remove-brick" : "rebalance", map.name),
-                 fmt::format("To spread them: {0} start{1}. To leave them where they are: {0} fix-layout start",
+                 fmt::format("To spread them evenly: {0} start{1}. To leave them where they are and clear this "
+                             "warning: {0} fix-layout start",
                              rebalance, map.task->force ? " force" : ""));
 }
 
@@ -33,19 +34,20 @@ Json left_files_finding(const std::string& volume, const TaskStatus& status) {
   const bool is_removal = status.task.kind == dht::TaskKind::kRemoveBrick;
   const uint64_t skipped = status.sum(&MoverStatus::skipped), failed = status.sum(&MoverStatus::failures);
   std::string what = fmt::format(
-      "The {} of volume {} has completed, but not all files have moved ({} skipped, {} failed). They are still served.",
+      "The {} of volume {} has completed, but not all files were moved ({} skipped, {} failed). These files are still "
+      "accessible.",
       is_removal ? "remove-brick" : "rebalance", volume, skipped, failed);
   const auto named = std::ranges::find_if(status.movers, [](const MoverStatus& each) { return !each.waiting.empty(); });
-  if (named != status.movers.end()) what += " First: " + describe(named->waiting.front());
-  const std::string causes =
-      skipped == 0 ? ""
-                   : "A file is skipped if its new brick is full, or if it has hard links outside its brick or too "
-                     "many of them. ";
+  if (named != status.movers.end()) what += " First entry: " + describe(named->waiting.front());
+  const std::string causes = skipped == 0 ? ""
+                                          : "A file is skipped if its destination brick is full, if it has hard links "
+                                            "outside its brick, or if it has too many hard links. ";
   const std::string rebalance = "voldctl volume rebalance " + volume;
   const std::string remedy =
       is_removal
-          ? "These files are on bricks that stay, so commit the removal. A later rebalance can move them."
-          : fmt::format("Remove the cause, and then: {0} start force. To leave the files where they are: {0} stop",
+          ? "These files are on bricks that remain in the volume, so you can commit the removal. A later rebalance can "
+            "move them."
+          : fmt::format("Fix the cause, and then run: {0} start force. To leave the files where they are: {0} stop",
                         rebalance);
   return finding("warning", "bricks", std::move(what), causes + remedy);
 }

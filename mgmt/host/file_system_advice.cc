@@ -22,8 +22,9 @@ bool lacks_acls(const std::string& directory) {
 }
 
 FileSystemAdvice advice_on_acls() {
-  return {"has no POSIX ACLs, so setfacl fails there, and a rebalance cannot bring it a file that has an ACL",
-          "On ZFS, run `zfs set acltype=posix xattr=sa DATASET`. Mount another file system without noacl."};
+  return {
+      "does not support POSIX ACLs, so setfacl fails there, and a rebalance cannot move files with ACLs to this brick",
+      "On ZFS, run `zfs set acltype=posix xattr=sa DATASET`. On other file systems, remove the mount option noacl."};
 }
 
 std::vector<FileSystemAdvice> advise_on_dataset(const std::string& brick) {
@@ -32,9 +33,9 @@ std::vector<FileSystemAdvice> advise_on_dataset(const std::string& brick) {
   unique_fd file(::open((brick + "/.voldfs/brick.json").c_str(), O_RDONLY | O_CLOEXEC));
   if (!file || !is_on_zfs(file.get())) return advice;
   if (::access((brick + "/.voldfs/\xff").c_str(), F_OK) != 0 && errno == EILSEQ)
-    advice.push_back({"takes only names in UTF-8",
-                      "Replace the brick by one on a dataset that was created with `-o utf8only=off -o "
-                      "normalization=none`."});
+    advice.push_back(
+        {"accepts only file names that are valid UTF-8",
+         "Replace the brick with one on a dataset that was created with `-o utf8only=off -o normalization=none`."});
   if (const std::string beside = directory_for_trials(brick); beside != brick)
     file.reset(::open(beside.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
   for (const FileSystemRequirement& requirement : kZfsRequirements) {

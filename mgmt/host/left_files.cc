@@ -81,10 +81,12 @@ std::string left_file_refusal(const dht::VolumeMap& map, const dht::BrickEntry& 
     dir = copy->dir.parent;
   }
   if (dir != kRootId) path.insert(0, "<directory " + dir.hex() + ">");
-  const std::string found =
-      fmt::format("Nothing was changed: brick {} still has {}, and perhaps more.", name_of(entry), printable(path));
+  const std::string found = fmt::format("Nothing was changed: brick {} still contains {}, and possibly other files.",
+                                        name_of(entry), printable(path));
   if (!is_in_volume)
-    return found + " It was not made through a mount. Copy it elsewhere if it is needed, and remove it from the brick.";
+    return found +
+           " It was created directly in the brick, not through a mount. Copy it elsewhere if you need it, and then "
+           "remove it from the brick.";
   return fmt::format(
       "{0} To move it, run the removal again: voldctl volume remove-brick {1} {2} stop, and then voldctl volume "
       "remove-brick {1} {2} start.",

@@ -109,20 +109,21 @@ Json broken_mount_finding(const BrokenMount& mount) {
   const std::string again = fmt::format("umount -l {0} && mount {0}", directory);
   if (mount.state == BrokenMount::State::kDead) {
     return finding("error", "mounts",
-                   subject + " has lost its process, so its users get \"Transport endpoint is not connected\".",
-                   "Its log in /var/log/voldfs, or dmesg, may say why. Mount it again: " + again);
+                   subject +
+                       " is dead, because its voldfs process has exited. Programs that use it get \"Transport endpoint "
+                       "is not connected\".",
+                   "Look for the cause in its log in /var/log/voldfs and in dmesg. To mount it again: " + again);
   }
   if (mount.state == BrokenMount::State::kSilent) {
-    return finding(
-        "error", "mounts", subject + " does not answer, so its users hang.",
-        "Check whether its voldfs process is stopped, or the host is out of memory. If it stays silent, kill "
-        "that process, and mount it again: " +
-            again);
+    return finding("error", "mounts", subject + " does not respond, so programs that use it hang.",
+                   "Check whether its voldfs process is stopped or the host is out of memory. If the mount still does "
+                   "not respond, kill that process, and mount it again: " +
+                       again);
   }
-  return finding("error", "mounts",
-                 subject + " has calls that hang or fail, and no brick has taken its report of that.",
-                 "Read its log in /var/log/voldfs. Check that its volume is started, that it has the volume's secret, "
-                 "and that it reaches the bricks. Bricks before release 0.5.0 take no reports.");
+  return finding(
+      "error", "mounts", subject + " has system calls that hang or fail, and could not report this to any brick.",
+      "Read its log in /var/log/voldfs. Check that the volume is started, that the mount has the volume's secret, and "
+      "that it can reach the bricks. Bricks older than release 0.5.0 do not accept such reports.");
 }
 
 }  // namespace

@@ -18,19 +18,21 @@ constexpr size_t kMountsNamedMax = 5;  // of one volume, so that their cause is 
 
 Json mount_finding(const std::string& volume, const status::MountReport& mount) {
   std::vector<std::string> symptoms;
-  if (mount.stuck_ms > 0) symptoms.push_back(fmt::format("has left a call unanswered for {} s", mount.stuck_ms / 1000));
+  if (mount.stuck_ms > 0)
+    symptoms.push_back(fmt::format("has a system call that has been hanging for {} s", mount.stuck_ms / 1000));
   if (mount.failures > 0) {
-    symptoms.push_back(fmt::format("has just failed {} call{} ({}: {})", mount.failures, mount.failures == 1 ? "" : "s",
-                                   mount.operation, mount.error));
+    symptoms.push_back(fmt::format("has recently returned an error for {} system call{} ({}: {})", mount.failures,
+                                   mount.failures == 1 ? "" : "s", mount.operation, mount.error));
   }
   const std::string host = mount.address.empty() || mount.address == mount.host
                                ? mount.host
                                : fmt::format("{} ({})", mount.host, mount.address);
-  return finding("error", "mounts",
-                 printable(fmt::format("The mount of volume {} at {} on {} {}.", volume, mount.directory, host,
-                                       fmt::join(symptoms, ", and "))),
-                 "If no other finding explains this, read the mount's log in /var/log/voldfs on that host, and check "
-                 "its network path to the bricks. The finding ends by itself once the calls work again.");
+  return finding(
+      "error", "mounts",
+      printable(fmt::format("The mount of volume {} at {} on {} {}.", volume, mount.directory, host,
+                            fmt::join(symptoms, ", and "))),
+      "If no other finding explains this, read the mount's log in /var/log/voldfs on that client, and check its "
+      "network connection to the bricks. This finding clears automatically when the calls succeed again.");
 }
 
 }  // namespace
@@ -56,10 +58,10 @@ Json examine_mount_reports(const ClusterState& state, const status::Bricks& bric
     const size_t named = mounts.size() <= kMountsNamedMax ? mounts.size() : kMountsNamedMax - 1;
     for (size_t i = 0; i < named; ++i) findings.push_back(mount_finding(name, mounts[i]));
     if (named == mounts.size()) continue;
-    findings.push_back(
-        finding("error", "mounts",
-                fmt::format("Calls hang or fail on {} more mounts of volume {}.", mounts.size() - named, name),
-                fmt::format("This lists them as troubled_mounts: voldctl --json volume status {}", name)));
+    findings.push_back(finding(
+        "error", "mounts",
+        fmt::format("System calls hang or fail on {} more mounts of volume {}.", mounts.size() - named, name),
+        fmt::format("To list them, see troubled_mounts in the output of: voldctl --json volume status {}", name)));
   }
   return findings;
 }

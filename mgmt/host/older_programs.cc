@@ -38,18 +38,18 @@ Json examine_releases(const ClusterState& state, const status::Bricks& bricks) {
       if (brick_is_outdated(bricks.of(brick.id))) outdated[brick.node].push_back(name_of(brick));
     }
     if (const auto hosts = hosts_of_mounts(of_volume, mount_is_outdated); !hosts.empty())
-      findings.push_back(finding(
-          "warning", "versions",
-          fmt::format("Mounts of volume {} run an older release than {}, on {}.", name, own, fmt::join(hosts, ", ")),
-          "Update voldfs there. Then unmount the volume, and mount it again."));
+      findings.push_back(finding("warning", "versions",
+                                 fmt::format("Mounts of volume {} run an older release than {}. They are on {}.", name,
+                                             own, fmt::join(hosts, ", ")),
+                                 "Update voldfs on these clients. Then unmount the volume, and mount it again."));
   }
   for (const auto& [node, names] : outdated) {
     findings.push_back(finding(
         "warning", "versions",
         fmt::format("These bricks run an older release than {}: {}.", own, fmt::join(names, ", ")),
-        fmt::format("Log in to {0}, and update its package if needed. When `voldctl volume ok-to-stop {0}` agrees, or "
-                    "objects only for plain bricks, run there: systemctl restart 'voldbrick@*'. Do one server at a "
-                    "time. Older mounts show only after that.",
+        fmt::format("Log in to {0}, and update voldfs if necessary. When `voldctl volume ok-to-stop {0}` succeeds, or "
+                    "lists only bricks without replicas, run this on that server: systemctl restart 'voldbrick@*'. "
+                    "Update one server at a time. Older mounts are reported only after the bricks have been restarted.",
                     node)));
   }
   return findings;

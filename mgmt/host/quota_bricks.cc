@@ -62,7 +62,7 @@ std::map<uint16_t, wire::Reply> QuotaBricks::ask(const wire::QuotaBody& body, st
 }
 
 std::string QuotaBricks::silence() const {
-  return "Brick " + name_of(*map_.brick(*silent_.begin())) + " does not answer.";
+  return "Brick " + name_of(*map_.brick(*silent_.begin())) + " is offline or does not respond.";
 }
 
 Explained<void> QuotaBricks::check_all_know_quotas() const {
@@ -73,8 +73,9 @@ Explained<void> QuotaBricks::check_all_know_quotas() const {
     return explain(fmt::format(
         "Nothing was changed: brick {} {}", name_of(brick),
         reply.error().code == ENOSYS
-            ? "runs an older voldbrick, which would ignore quotas. Update voldfs there, and restart the brick."
-            : "does not answer, and may run an older voldbrick. Bring it back first."));
+            ? "runs an older voldbrick, which would ignore quotas. Update voldfs on its server, and restart the brick."
+            : "is offline or does not respond, so its support for quotas cannot be checked. Bring it back online "
+              "first."));
   }
   return {};
 }

@@ -33,7 +33,8 @@ Result<Id> child_directory(QuotaBricks& bricks, const Id& parent, const std::str
 std::string path_refusal(const QuotaBricks& bricks, const std::string& path, Error error) {
   const std::string shown = quote_for_message(path);
   switch (error.code) {
-    case ENOENT: return shown + " does not exist. A path begins at the root of the volume, not of the host.";
+    case ENOENT:
+      return shown + " does not exist. Specify the path from the root of the volume, without the mount point.";
     case ENOTDIR: return shown + " is not a directory. Symbolic links are not followed.";
     case EAGAIN: return shown + " is still being adopted or moved. List it through a mount, and try again.";
     case EHOSTDOWN: return shown + " cannot be looked up. " + bricks.silence();
@@ -95,13 +96,14 @@ Explained<std::vector<Id>> resolve_quota_path(QuotaBricks& bricks, const std::st
     return explain(quote_for_message(path) + " is not the id of a directory that has a quota.");
   }
   if (!path.starts_with('/'))
-    return explain(quote_for_message(path) + " does not begin with \"/\", which is the root of the volume.");
+    return explain(quote_for_message(path) +
+                   " does not start with \"/\". Specify the path from the root of the volume.");
   std::vector<Id> ids{kRootId};
   std::istringstream names(path);
   std::string walked;
   for (std::string name; std::getline(names, name, '/');) {
     if (name.empty() || name == ".") continue;
-    if (name == "..") return explain(quote_for_message(path) + " contains \"..\". Give the path without it.");
+    if (name == "..") return explain(quote_for_message(path) + " contains \"..\". Specify the path without it.");
     walked.append("/").append(name);
     const auto child = child_directory(bricks, ids.back(), name);
     if (!child) return explain(path_refusal(bricks, walked, child.error()));

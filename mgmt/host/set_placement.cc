@@ -19,18 +19,19 @@ std::string file_system_text(const PlacedReplica& replica) {
   const uint64_t node_size = count_in(directory, "node_size").value_or(0);
   return fmt::format("{} is on {} with blocks of {} bytes{}{}", name_of(replica.instance),
                      text_in(directory, "file_system"), count_in(directory, "block_size").value_or(0),
-                     inode_size == 0 ? "" : fmt::format(" and inodes of {}", inode_size),
-                     node_size == 0 ? "" : fmt::format(" and nodes of {}", node_size));
+                     inode_size == 0 ? "" : fmt::format(" and inodes of {} bytes", inode_size),
+                     node_size == 0 ? "" : fmt::format(" and nodes of {} bytes", node_size));
 }
 
 Explained<void> check_replica_directory(const PlacedReplica& replica) {
   const std::string name = name_of(replica.instance);
   if (replica.is_new && replica.directory.is_null())
-    return explain("Brick " + name + ": its node or its disk does not answer.");
+    return explain("Brick " + name + ": its server or its disk does not respond.");
   if (has_known_data_disk(replica) && text_in(replica.directory, "file_system") == "other")
-    return explain("Brick " + name + ": a replica must be on ext4, xfs or btrfs. With ZFS, make one on a zvol.");
+    return explain("Brick " + name +
+                   ": a replica must be on ext4, xfs or btrfs. With ZFS, create one of these file systems on a zvol.");
   if (replica.is_new && replica.instance.is_witness && member_of(replica.directory, "holds_files") == true)
-    return explain("Brick " + name + ": it is not empty, and an arbiter stores no files.");
+    return explain("Brick " + name + ": it is not empty. An arbiter stores no files, so its directory must be empty.");
   return {};
 }
 
@@ -40,21 +41,22 @@ Explained<void> check_data_pair(const PlacedReplica& one, const PlacedReplica& o
     const Json &left = member_of(one.directory, key), &right = member_of(other.directory, key);
     if (left != right && left != 0 && right != 0)
       return explain(
-          fmt::format("The replicas of a set need equal file systems, or one could refuse what another has "
-                      "accepted. {}, but {}.",
+          fmt::format("The replicas of a set must have the same file system type and parameters, or one could reject a "
+                      "change that another has accepted. {}, but {}.",
                       file_system_text(one), file_system_text(other)));
   }
   for (const auto& [with, without] : {std::pair(&one, &other), std::pair(&other, &one)}) {
     // An older release does not say.
     if (member_of(with->directory, "acls") == true && member_of(without->directory, "acls") == false &&
         !without->instance.is_leaving_set)
-      return explain(fmt::format("The file system of {} has no POSIX ACLs, and would refuse those that {} accepts. {}",
-                                 name_of(without->instance), name_of(with->instance), advice_on_acls().remedy));
+      return explain(fmt::format(
+          "The file system of {} does not support POSIX ACLs, and would reject the ACLs that {} accepts. {}",
+          name_of(without->instance), name_of(with->instance), advice_on_acls().remedy));
   }
   if (member_of(one.directory, "holds_files") == true && member_of(other.directory, "holds_files") == true)
     return explain(
-        fmt::format("Bricks {} and {} both hold files. A set adopts the files of one brick, and copies them "
-                    "to the others, which must be empty.",
+        fmt::format("Bricks {} and {} both contain files. Only one brick of a replica set may contain files. They are "
+                    "copied to the other bricks, which must be empty.",
                     name_of(one.instance), name_of(other.instance)));
   return {};
 }
@@ -66,8 +68,10 @@ std::string unequal_time_range(const PlacedReplica& one, const PlacedReplica& ot
   const Json &left = member_of(one.directory, "bigtime"), &right = member_of(other.directory, "bigtime");
   if (!left.is_boolean() || !right.is_boolean() || left == right) return "";
   const auto [with, without] = left == true ? std::pair(&one, &other) : std::pair(&other, &one);
-  return fmt::format("Brick {} is on an xfs without bigtime, and cannot store the times after 2038 that {} accepts.",
-                     name_of(without->instance), name_of(with->instance));
+  return fmt::format(
+      "Brick {} is on an xfs file system without the bigtime feature, and cannot store the timestamps after 2038 that "
+      "{} accepts.",
+      name_of(without->instance), name_of(with->instance));
 }
 
 // Empty: they fail independently, as far as is known.
@@ -96,7 +100,8 @@ Explained<std::string> check_set_placement(const std::vector<PlacedReplica>& set
   }
   const std::string warning = times + (times.empty() || fate.empty() ? "" : " ") + fate;
   if (warning.empty() || force) return warning;
-  return explain(warning + " Bricks that are named in a row form a set. Choose other bricks, or say `force`.");
+  return explain(warning +
+                 " Consecutive bricks on the command line form a replica set. Choose other bricks, or add `force`.");
 }
 
 }  // namespace voldfs::mgmt

@@ -43,12 +43,13 @@ Json missed_schedule_finding(const dht::VolumeMap& map, const SnapshotHealth& he
   const dht::BrickEntry& home = *map.brick(map.root_home);
   return finding(
       "warning", "bricks",
-      fmt::format("Volume {} has missed a snapshot of its schedule {}.", map.name, health.schedule),
+      fmt::format("Volume {} has missed a scheduled snapshot (schedule: {}).", map.name, health.schedule),
       health.count >= kSnapshotsMax
-          ? fmt::format("It has {} snapshots, which is the limit: voldctl snapshot delete NAME", health.count)
+          ? fmt::format("The volume has {} snapshots, which is the limit. Delete one: voldctl snapshot delete NAME",
+                        health.count)
           : fmt::format(
-                "A snapshot needs every brick, and room. The log of {} {} gives the reason, and so does: voldctl snapshot "
-                "create NAME {}",
+                "A snapshot requires every brick to be online and to have free space. Look for the cause in the log of "
+                "{} {}, or take a snapshot manually to see the error: voldctl snapshot create NAME {}",
                 home.replicas.empty() ? "brick" : "the primary in the set of", name_of(home), map.name));
 }
 
@@ -57,8 +58,8 @@ Json broken_snapshots_finding(const dht::VolumeMap& map, const std::vector<statu
   const std::string newest = printable(list.at(broken - 1).name);
   return finding("error", "bricks",
                  fmt::format("Snapshot {} of volume {} is broken{}.", newest, map.name,
-                             broken == 1 ? "" : fmt::format(", like the {} before it", broken - 1)),
-                 "A disk was full, damaged or lost: see the bricks' logs. Take a new snapshot, and delete each broken "
+                             broken == 1 ? "" : fmt::format(", and so is every older snapshot ({} more)", broken - 1)),
+                 "A disk was full, damaged or lost. Check the brick logs. Take a new snapshot, and delete each broken "
                  "one: voldctl snapshot delete " +
                      map.name + "@" + newest);
 }
@@ -68,12 +69,12 @@ void examine_snapshot_room(const dht::VolumeMap& map, const BrickInstance& copy,
   const auto examine = [&](const char* what, uint64_t kept, uint64_t free, uint64_t total) {
     if (kept == 0 || free * 100 >= total * kFillingFreePercent) return;
     if (kept < free && kept * 100 < total * kFillingKeptPercent) return;
-    findings.push_back(finding(
-        "warning", "bricks",
-        fmt::format("Snapshots of volume {} hold {} % of the {} of brick {}, and {} % is free.", map.name,
-                    std::min(kept, total) * 100 / total, what, name_of(copy), free * 100 / total),
-        "On a full disk, overwrites and rm fail too. Enlarge it, or delete the oldest snapshots. For the room of each: "
-        "voldctl snapshot status"));
+    findings.push_back(
+        finding("warning", "bricks",
+                fmt::format("Snapshots of volume {} use {} % of the {} of brick {}, and only {} % is free.", map.name,
+                            std::min(kept, total) * 100 / total, what, name_of(copy), free * 100 / total),
+                "When the disk is full, even overwrites and rm fail. Enlarge it, or delete the oldest snapshots. To "
+                "show the space that each snapshot uses: voldctl snapshot status"));
   };
   examine("space", report.bytes, *live.free_bytes, *live.total_bytes);
   examine("inodes", report.inodes, *live.free_inodes, *live.total_inodes);
@@ -117,23 +118,23 @@ Json examine_snapshots(const dht::VolumeMap& map, const status::Bricks& bricks, 
     const status::Snapshots& report = *serving_entry(brick, bricks).snapshots;
     if (report.incomplete != 0) incomplete_s = std::max(incomplete_s, now_s - report.incomplete_since);
     if (!report.error.empty()) {
-      findings.push_back(finding(
-          "error", "bricks",
-          fmt::format("Brick {} of volume {} has trouble with its snapshots: {}.", name_of(brick), map.name,
-                      printable(report.error)),
-          "Deleted snapshots may keep their room until that is mended. Look at the brick's log and the kernel's (dmesg)."));
+      findings.push_back(finding("error", "bricks",
+                                 fmt::format("Brick {} of volume {} has a problem with its snapshots: {}.",
+                                             name_of(brick), map.name, printable(report.error)),
+                                 "The space of deleted snapshots may not be freed until this is fixed. Check the "
+                                 "brick's log and the kernel log (dmesg)."));
     }
     for (const BrickInstance& copy : instances_of(brick))
       if (!copy.is_witness) examine_snapshot_room(map, copy, bricks.of(copy.id), report, findings);
   }
   if (incomplete_s >= kIncompleteForS) {
-    findings.push_back(finding(
-        "warning", "bricks",
-        fmt::format("A snapshot of volume {} was begun {} minutes ago, and is incomplete.", map.name,
-                    incomplete_s / 60),
-        "It takes room until it is aborted, which happens after 10 minutes if every brick is up. The next snapshot "
-        "also ends it: voldctl snapshot create NAME " +
-            map.name));
+    findings.push_back(
+        finding("warning", "bricks",
+                fmt::format("A snapshot of volume {} was started {} minutes ago, and is still incomplete.", map.name,
+                            incomplete_s / 60),
+                "It uses disk space until it is aborted, which happens after 10 minutes if every brick is online. "
+                "Taking another snapshot also aborts it: voldctl snapshot create NAME " +
+                    map.name));
   }
   return findings;
 }

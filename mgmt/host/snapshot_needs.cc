@@ -67,7 +67,7 @@ Result<void> add_needing_snapshots(const Volume& volume, const dht::BrickEntry& 
 
 Explained<std::vector<std::string>> snapshots_on_leaving_bricks(const Volume& volume) {
   const auto unanswered = [](const dht::BrickEntry& brick, Error error) {
-    return explain(fmt::format("Nothing was changed: brick {} does not list its snapshots: {}.", name_of(brick),
+    return explain(fmt::format("Nothing was changed: the snapshots of brick {} cannot be listed: {}.", name_of(brick),
                                wire::connect_error_text(error)));
   };
   SnapshotList list;

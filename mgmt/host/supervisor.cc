@@ -55,7 +55,7 @@ void Supervisor::reap(Brick& brick) {
   brick.delay_ms = std::min(std::max(kFirstDelayMs, brick.delay_ms * 2), kDelayMaxMs);
   brick.next_try_ms = boottime_ms() + brick.delay_ms;
   brick.last_error = WIFSIGNALED(status) ? "was killed by signal " + std::to_string(WTERMSIG(status))
-                                         : "ended with status " + std::to_string(WEXITSTATUS(status));
+                                         : "exited with status " + std::to_string(WEXITSTATUS(status));
 }
 
 Explained<void> Supervisor::keep_up(const Id& id, std::optional<pid_t> server, const std::string& path,
@@ -73,7 +73,8 @@ Explained<void> Supervisor::keep_up(const Id& id, std::optional<pid_t> server, c
   const std::string log = brick_log(options_.log_dir, id);
   const std::string unit = "voldbrick@" + id.uuid() + ".service";
   if (boottime_ms() < brick.next_try_ms) {
-    if (options_.systemd) return explain("The brick " + path + " is not up: see systemctl status " + unit + ".");
+    if (options_.systemd)
+      return explain("The brick " + path + " is offline. For the cause, see systemctl status " + unit + ".");
     return explain("The brick " + path + " " + brick.last_error + "; see " + log + ".");
   }
   // Enabled: after a reboot it starts without voldmgmt.

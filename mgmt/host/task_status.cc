@@ -13,13 +13,13 @@ constexpr size_t kWaitingNamedMax = 10;  // of each brick, in a refusal
 
 // The rest of a sentence about the brick. Empty: it is done.
 std::string obstacle_of(const MoverStatus& mover) {
-  if (mover.state == TaskState::kDown) return "does not answer";
-  if (mover.unclean) return "is still being scrubbed, after a crash or the loss of its disk";
+  if (mover.state == TaskState::kDown) return "is offline or does not respond";
+  if (mover.unclean) return "is still running the name check (scrub) that follows a crash or the loss of its disk";
   if (mover.state == TaskState::kCompleted) return "";
-  if (mover.state != TaskState::kInProgress) return "has not begun the task";
-  if (!mover.layouts_done) return "is still changing the layouts of directories";
-  return "is still moving files: about " + std::to_string(mover.bytes_left) + " bytes are left, and " +
-         std::to_string(mover.waiting_count) + " wait";
+  if (mover.state != TaskState::kInProgress) return "has not started the task";
+  if (!mover.layouts_done) return "is still updating directory layouts";
+  return "is still moving files (about " + std::to_string(mover.bytes_left) + " bytes left, " +
+         std::to_string(mover.waiting_count) + " waiting)";
 }
 
 }  // namespace
