@@ -11,22 +11,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
-          description: Check that voldmgmt runs there, and that the token and the certificate are those of its cluster.
+          description: >-
+            Check that voldmgmt is running there, and that Prometheus uses this cluster's token and certificate.
 
       - alert: VoldfsNodeDown
         expr: max by (job, host) (voldfs_cluster_peer_up) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Node {{ $labels.host }} does not answer.
-          description: Start the machine or its voldmgmt. Bricks that still run there go on serving.
+          summary: Node {{ $labels.host }} does not respond.
+          description: Start the node, or voldmgmt on it. Bricks that are still running there continue to serve files.
 
       - alert: VoldfsNodeUnreachable
         expr: min by (job, host) (voldfs_cluster_peer_up) < max by (job, host) (voldfs_cluster_peer_up)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.host }} runs, but some of its peers cannot reach it.
+          summary: Node {{ $labels.host }} is running, but some other nodes cannot reach it.
           description: Check the network and the firewalls. Run voldctl doctor on each node.
 
       - alert: VoldfsQuorumLost
@@ -35,14 +36,16 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node reports contact with a majority of the cluster.
-          description: The cluster cannot be changed. Bring the nodes back, or run voldctl peer recover.
+          description: >-
+            The cluster configuration cannot be changed. Bring the nodes back online. If they are permanently lost, run
+            voldctl peer recover.
 
       - alert: VoldfsWebhookFailing
         expr: sum by (job, webhook) (increase(voldfs_mgmt_webhook_failures_total[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Events could not be posted to {{ $labels.webhook }}.
-          description: The log of voldmgmt gives the reason. voldctl events still shows the events.
+          description: Check the log of voldmgmt for the cause. The events are still listed by voldctl events.
 
   - name: voldfs-bricks
     rules:
@@ -51,22 +54,25 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is down.
-          description: Without replicas, its files cannot be used. voldctl volume status and its log give the reason.
+          summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is offline.
+          description: >-
+            If the brick has no replicas, its files are unavailable. Run voldctl volume status, and check the brick's
+            log.
 
       - alert: VoldfsDiskFaulty
         expr: max by (job, volume, host, path) (voldfs_cluster_brick_disk_faulty) == 1
         labels: {severity: critical}
         annotations:
           summary: The disk of brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is faulty.
-          description: It is read-only or has failed. Read the kernel's log, and repair or replace the file system.
+          description: The file system is read-only or has failed. Check the kernel log, and repair or replace it.
 
       - alert: VoldfsBrickDamaged
         expr: max by (job, volume, host, path) (voldfs_cluster_brick_unreadable_paths) > 0
         labels: {severity: critical}
         annotations:
           summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} cannot read some files.
-          description: voldctl doctor and the brick's log name them. Stop the brick, and repair its file system.
+          description: >-
+            Run voldctl doctor or read the brick's log to find the files. Stop the brick, and repair its file system.
 
       - alert: VoldfsBrickSpaceLow
         expr: |
@@ -77,7 +83,8 @@ groups:
           summary: >-
             Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} has
             {{ $value | humanizePercentage }} of its space left.
-          description: A file grows only on its own brick. Remove files, or add a brick and rebalance.
+          description: >-
+            A file cannot grow beyond the free space of its brick. Remove files, or add a brick and rebalance.
 
       - alert: VoldfsBrickInodesLow
         expr: |
@@ -89,7 +96,8 @@ groups:
             Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} has
             {{ $value | humanizePercentage }} of its inodes left.
           description: >-
-            Without inodes, new names that hash to this brick fail with ENOSPC, whatever other bricks have free.
+            When a brick has no free inodes, creating a name that hashes to it fails with ENOSPC, even if other bricks
+            have free inodes.
             Remove files, enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance.
 
       - alert: VoldfsBrickFillingUp
@@ -103,7 +111,7 @@ groups:
         annotations:
           summary: >-
             Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} will be full within a day.
-          description: voldctl top shows who writes. Remove files, or add a brick and rebalance.
+          description: Run voldctl top to see which clients are writing. Remove files, or add a brick and rebalance.
 
       - alert: VoldfsBrickFull
         expr: |
@@ -116,8 +124,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is full and uses its reserve.
-          description: When the reserve runs out, new names that hash to this brick fail. Remove files from it.
+            Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is full, and is using its
+            reserved space.
+          description: When the reserve runs out, names that hash to this brick cannot be created. Remove files from it.
 
   - name: voldfs-replicas
     rules:
@@ -127,8 +136,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Replica set {{ $labels.ordinal }} of volume {{ $labels.volume }} does not serve.
-          description: Its files cannot be used. Bring its replicas back; voldctl volume heal VOLUME info lists them.
+          summary: Replica set {{ $labels.ordinal }} of volume {{ $labels.volume }} is down.
+          description: >-
+            Its files are unavailable. Bring its replicas back online. To list them, run
+            voldctl volume heal VOLUME info.
 
       - alert: VoldfsReplicaSetDegraded
         expr: |
@@ -138,7 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Replica set {{ $labels.ordinal }} of volume {{ $labels.volume }} has too few copies in sync.
-          description: Stop no other server. voldctl volume heal VOLUME info shows the progress of the heal.
+          description: Do not stop another server. Run voldctl volume heal VOLUME info to see the progress of the heal.
 
       - alert: VoldfsBrickSlow
         # A slow replica returns whenever the load ends, so the gauge comes and goes.
@@ -147,7 +158,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is slow.
-          description: voldctl doctor says whether clients wait for it, and whether its link or its disk is at fault.
+          description: >-
+            Run voldctl doctor to see whether clients are waiting for it, and whether its network or its disk is slow.
 
       - alert: VoldfsPrimaryUnreachable
         expr: max by (job, volume, ordinal) (voldfs_cluster_set_cut_off_hosts) > 0
@@ -155,7 +167,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Some mounts cannot reach the primary of set {{ $labels.ordinal }} of volume {{ $labels.volume }}.
-          description: voldctl doctor names their hosts and the port.
+          description: Run voldctl doctor to see the affected clients and the port that they cannot reach.
 
       - alert: VoldfsHealFailing
         expr: |
@@ -166,7 +178,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A heal in set {{ $labels.ordinal }} of volume {{ $labels.volume }} keeps failing.
-          description: voldctl volume heal VOLUME info gives the error.
+          description: Run voldctl volume heal VOLUME info to see the error.
 
       - alert: VoldfsReplicasDiffer
         expr: |
@@ -176,7 +188,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The copies in set {{ $labels.ordinal }} of volume {{ $labels.volume }} differ.
-          description: voldctl volume heal VOLUME info names the files. Choose a copy with verify source BRICK.
+          description: >-
+            Run voldctl volume heal VOLUME info to list the files. To choose the correct copy, run
+            voldctl volume heal VOLUME verify source BRICK.
 
       - alert: VoldfsReplicaDamaged
         expr: |
@@ -185,8 +199,10 @@ groups:
           )
         labels: {severity: warning}
         annotations:
-          summary: A replica in set {{ $labels.ordinal }} of volume {{ $labels.volume }} has met damage.
-          description: voldctl volume quarantine VOLUME names the files. Check them and the disk, and restore what is needed before you discard an entry.
+          summary: A replica in set {{ $labels.ordinal }} of volume {{ $labels.volume }} has found damage.
+          description: >-
+            Run voldctl volume quarantine VOLUME to list the files. Check them and the disk, and restore what you need
+            before you discard an entry.
 
       - alert: VoldfsVerificationFailing
         expr: |
@@ -197,7 +213,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The copies in set {{ $labels.ordinal }} of volume {{ $labels.volume }} cannot be compared.
-          description: voldctl doctor says why. Remove the cause, and run voldctl volume heal VOLUME verify.
+          description: Run voldctl doctor to find the cause. Fix it, and then run voldctl volume heal VOLUME verify.
 
       - alert: VoldfsVerificationOverdue
         expr: |
@@ -210,7 +226,9 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Set {{ $labels.ordinal }} of volume {{ $labels.volume }} has had no verification in 40 days, or no sweep in 7.
+          summary: >-
+            Set {{ $labels.ordinal }} of volume {{ $labels.volume }} has had no verification for 40 days, or no metadata
+            sweep for 7 days.
           description: Damage to a copy would go unnoticed. Run voldctl volume heal VOLUME verify.
 
       - alert: VoldfsPrimaryFlapping
@@ -223,7 +241,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The primary of set {{ $labels.ordinal }} of volume {{ $labels.volume }} keeps changing.
-          description: Each change pauses the clients. Check the network, the disks and the replicas' logs.
+          description: Each failover pauses the clients. Check the network, the disks and the replicas' logs.
 
   - name: voldfs-tasks
     rules:
@@ -233,14 +251,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The task of volume {{ $labels.volume }} cannot move {{ $value }} files.
-          description: voldctl doctor names the files and the reasons.
+          description: Run voldctl doctor to see which files are waiting, and why.
 
       - alert: VoldfsRemovalNotCommitted
         expr: max by (job, volume) (voldfs_cluster_task_awaits_commit) == 1
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: The leaving bricks of volume {{ $labels.volume }} are empty.
+          summary: The bricks that are being removed from volume {{ $labels.volume }} are empty.
           description: Finish the removal with voldctl volume remove-brick ... commit.
 
   - name: voldfs-clients
@@ -249,15 +267,16 @@ groups:
         expr: max by (job, volume, host, directory) (voldfs_cluster_mount_stuck_seconds) >= 30
         labels: {severity: critical}
         annotations:
-          summary: A call has hung for {{ $value }} s on the mount at {{ $labels.directory }} on {{ $labels.host }}.
+          summary: >-
+            A system call has hung for {{ $value }} s on the mount at {{ $labels.directory }} on {{ $labels.host }}.
           description: Run voldctl status. If it shows no cause, read the mount's log and check that host's network.
 
       - alert: VoldfsMountFailing
         expr: max by (job, volume, host, directory) (max_over_time(voldfs_cluster_mount_failures[5m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: Calls have failed on the mount at {{ $labels.directory }} on {{ $labels.host }}.
-          description: Its users got errors such as EIO or ENOSPC. Run voldctl status, and read the mount's log.
+          summary: System calls have failed on the mount at {{ $labels.directory }} on {{ $labels.host }}.
+          description: Programs got errors such as EIO or ENOSPC. Run voldctl status, and read the mount's log.
 
       - alert: VoldfsMountBroken
         expr: voldfs_mgmt_mount_broken == 1
@@ -265,7 +284,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The mount at {{ $labels.directory }} on {{ $labels.instance }} is broken ({{ $labels.state }}).
-          description: Its users hang or get errors. voldctl status says what to do.
+          description: Programs that use the mount hang or get errors. Run voldctl status to see what to do.
 
       - alert: VoldfsMountDisconnected
         expr: |
@@ -277,7 +296,7 @@ groups:
           summary: >-
             The mount at {{ $labels.directory }} on {{ $labels.instance }} cannot reach brick
             {{ $labels.host }}:{{ $labels.path }}.
-          description: If the brick is up, check the network and the mount's log.
+          description: If the brick is online, check the network and the mount's log.
 
       - alert: VoldfsClientExpired
         expr: |
@@ -286,8 +305,8 @@ groups:
           )
         labels: {severity: info}
         annotations:
-          summary: A client of volume {{ $labels.volume }} fell silent and has lost its locks.
-          description: It has crashed or was cut off. The bricks' logs name it.
+          summary: A client of volume {{ $labels.volume }} stopped responding, and has lost its locks.
+          description: The client has crashed or lost its network connection. The brick logs identify it.
 
   - name: voldfs-quotas
     rules:
@@ -301,7 +320,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Directory {{ $labels.path }} of volume {{ $labels.volume }} is above its soft limit.
-          description: Writes fail at the hard limit. Remove files, or raise it with voldctl volume quota.
+          description: Writes fail at the hard limit. Remove files, or raise the limit with voldctl volume quota.
 
   - name: voldfs-snapshots
     rules:
@@ -311,11 +330,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Volume {{ $labels.volume }} has missed a scheduled snapshot.
-          description: A snapshot needs every brick, and a volume can have 256. Run voldctl doctor.
+          description: >-
+            A snapshot requires every brick to be online, and a volume can have at most 256 snapshots.
+            Run voldctl doctor.
 
       - alert: VoldfsSnapshotBroken
         expr: max by (job, volume) (voldfs_cluster_snapshots_broken) > 0
         labels: {severity: critical}
         annotations:
           summary: Volume {{ $labels.volume }} has broken snapshots.
-          description: A disk was full, damaged or lost. Take a new snapshot, and delete those that voldctl doctor names.
+          description: >-
+            A disk was full, damaged or lost. Take a new snapshot, and delete the broken ones (see voldctl doctor).

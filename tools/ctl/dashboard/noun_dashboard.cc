@@ -17,11 +17,12 @@ Explained<Report> serve_dashboard(const Place& place, uint16_t port) {
   PageServer server;
   const auto url = server.bind(port);
   if (!url) return explain("dashboard: failed: " + url.error());
-  std::cout << (place.json ? dump_json({{"url", *url}}) : "The dashboard is at " + *url + "\nCtrl-C ends it.") << '\n';
+  std::cout << (place.json ? dump_json({{"url", *url}}) : "The dashboard is at " + *url + "\nPress Ctrl-C to stop it.")
+            << '\n';
   if (!std::cout.flush()) return explain("The output could not be written.");
   const Collector collector(place);
   server.run([&](const std::string& volume) { return dump_json(collector.status(volume)); });
-  return explain("dashboard: failed: No more connections can be accepted. Start it again.");
+  return explain("dashboard: failed: No more connections can be accepted. Start the dashboard again.");
 }
 
 }  // namespace
@@ -29,7 +30,9 @@ Explained<Report> serve_dashboard(const Place& place, uint16_t port) {
 void add_dashboard_command(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
   const auto port = std::make_shared<int>(0);
   const auto add_flags = [=](CLI::App& verb) {
-    verb.add_option("--port", *port, "The port (default: a free one)")->type_name("PORT")->check(CLI::Range(0, 65535));
+    verb.add_option("--port", *port, "The port to listen on (default: any free port)")
+        ->type_name("PORT")
+        ->check(CLI::Range(0, 65535));
   };
   const auto serve = [=](const Place& p, const VerbLine&) { return serve_dashboard(p, static_cast<uint16_t>(*port)); };
   add_verbs(app, chosen, place,

@@ -53,10 +53,10 @@ PageServer::~PageServer() = default;
 
 Explained<std::string> PageServer::bind(uint16_t port) {
   const int bound = port == 0 ? server_->bind_to_any_port(kPageAddress) : port;
-  if (bound < 0) return explain("No port of 127.0.0.1 can be used. Is the loopback interface up?");
+  if (bound < 0) return explain("Cannot listen on any port of 127.0.0.1. Is the loopback interface up?");
   if (port != 0 && !server_->bind_to_port(kPageAddress, port))
     return explain("Port " + std::to_string(port) +
-                   " is in use or not permitted. Give another one, or leave out --port.");
+                   " is in use or not permitted. Specify another port, or omit --port.");
   return std::string("http://") + kPageAddress + ":" + std::to_string(bound) + root_ + "/";
 }
 
@@ -73,8 +73,9 @@ void PageServer::answer(const httplib::Request& request, const StatusSource& sta
                         httplib::Response& response) const {
   const std::string_view path = request.path;
   if (!mgmt::same(path.substr(0, path.find('/', 1)), root_))
-    return refuse_request(403, "Open the whole URL that voldctl dashboard has printed. It changes at each start.",
-                          response);
+    return refuse_request(
+        403, "Open the complete URL that voldctl dashboard printed. The URL changes each time the dashboard starts.",
+        response);
   if (request.method != "GET" && request.method != "HEAD") {
     response.set_header("Allow", "GET, HEAD");
     return refuse_request(405, "The dashboard is read-only.", response);

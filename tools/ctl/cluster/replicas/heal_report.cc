@@ -84,7 +84,7 @@ std::string heal_progress_text(const HealReplica& replica) {
 }
 
 std::string difference_text(const status::Difference& difference, const HealSet& set) {
-  std::string where = "the copies have no majority";
+  std::string where = "no copy has a majority";
   for (const HealReplica& replica : set.replicas) {
     if (replica.id == *difference.replica) where = "on " + replica.brick;
   }
@@ -101,15 +101,16 @@ std::string verification_text(const HealSet& set) {
   if (const std::string error = printable(verification.error); !error.empty())
     return fmt::format("Verification: failed at {} UTC: {}\n", when, error);
   const auto& differences = verification.differences;
-  std::string text = fmt::format("Verification: ended at {} UTC; {}; {}\n", when, work,
-                                 differences.empty() ? "no differences" : "these differ:");
+  std::string text = fmt::format("Verification: finished at {} UTC; {}; {}\n", when, work,
+                                 differences.empty() ? "no differences" : "these files differ:");
   for (const status::Difference& difference : differences) text += difference_text(difference, set);
   return text;
 }
 
 std::string provisional_text(const HealSet& set) {
   if (std::ranges::none_of(set.replicas, &HealReplica::provisional)) return "";
-  return "Provisional: after a blackout it has all that was synced or read. A heal compares the rest.\n";
+  return "Provisional: all replicas lost power. A provisional replica has all data that was synced or read, and a heal "
+         "will check the rest.\n";
 }
 
 std::string damage_text(const HealSet& set) {
@@ -118,9 +119,10 @@ std::string damage_text(const HealSet& set) {
     const status::Quarantine& held = *replica.quarantine;
     if (held.disputed == 0) continue;
     const uint64_t unrepaired = held.unrepaired;
-    text += fmt::format("Damage on {}: {} in its quarantine, {} not repaired, last {}; see voldctl volume quarantine\n",
-                        replica.brick, held.disputed, unrepaired,
-                        printable((unrepaired != 0 ? held.newest_unrepaired : held.newest)->path));
+    text += fmt::format(
+        "Damage on {}: {} in its quarantine, {} not repaired, most recently at {}; see voldctl volume quarantine\n",
+        replica.brick, held.disputed, unrepaired,
+        printable((unrepaired != 0 ? held.newest_unrepaired : held.newest)->path));
   }
   return text;
 }
@@ -150,7 +152,7 @@ std::string heal_info_text(const std::vector<HealSet>& sets) {
       table.add({replica.brick, replica.online ? "Y" : "N", state, pending_cell(replica), heal_progress_text(replica)});
     }
     const std::string copies = set.primary->empty()
-                                   ? "no primary answers"
+                                   ? "no primary responds"
                                    : fmt::format("{} copies in sync, {} needed", in_sync_text(set), *set.min_in_sync);
     text += fmt::format("{}Set {}: {}; {}\n{}{}", text.empty() ? "" : "\n", set.ordinal, set.state.word, copies,
                         table.text(), provisional_text(set) + verification_text(set) + damage_text(set));

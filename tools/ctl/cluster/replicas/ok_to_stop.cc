@@ -34,8 +34,8 @@ std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, 
   const auto set = mgmt::SetStatus::of(instance_ids(brick), bricks);
   const status::Replica& primary = set.primary;
   const std::string subject = "set " + brick.at("ordinal").dump();
-  if (!primary.serves) return subject + " does not serve, and may need this node to recover";
-  if (primary.view->changing_voters) return subject + " is changing its members";
+  if (!primary.serves) return subject + " is down, and may need this node to recover";
+  if (primary.view->changing_voters) return subject + " is in the middle of adding or removing a replica";
   size_t voters = 0, copies = 0;
   std::vector<Id> stopping;
   for (const Json& replica : instances_of(brick)) {
@@ -47,18 +47,18 @@ std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, 
     if (id == primary.id || primary.peer(id).state == status::PeerState::kInSync) ++copies;
   }
   if (copies < primary.view->min_in_sync)
-    return fmt::format("{} would keep {} of its copies in sync, and needs {}", subject, copies,
+    return fmt::format("{} would have {} of its copies in sync, but requires {}", subject, copies,
                        primary.view->min_in_sync);
   if (std::ranges::any_of(stopping, [&](const Id& id) { return set.may_have_only_sound_copy(id, stopping); }))
-    return subject + " would keep only copies with a tie or with damage that is not repaired";
+    return subject + " would be left only with copies that have unrepaired damage or that differ without a majority";
   // Of two voters, the primary goes on alone.
   if (primary.view->voters.size() > 2 && 2 * voters <= primary.view->voters.size())
-    return fmt::format("{} would keep {} of its {} votes, and needs a majority", subject, voters,
+    return fmt::format("{} would lose its quorum, with only {} of its {} votes left", subject, voters,
                        primary.view->voters.size());
   if (const auto broken = set.broken_links(stopping); !broken.empty())
     return subject + (broken.front().passes_small_frames
-                          ? " would keep replicas between which the network drops large packets"
-                          : " would keep replicas that cannot reach each other");
+                          ? " would be left with replicas between which the network drops large packets"
+                          : " would be left with replicas that cannot reach each other");
   return "";
 }
 
@@ -79,7 +79,7 @@ Explained<Report> ok_to_stop(const Place& place, const std::string& host) {
     }
   }
   const bool is_ok = reasons.empty();
-  Report report = report_of(*reading, *node + (is_ok ? " can be stopped.\n" : " is needed:\n") + lines,
+  Report report = report_of(*reading, *node + (is_ok ? " can be stopped.\n" : " cannot be stopped safely:\n") + lines,
                             {{"node", *node}, {"ok", is_ok}, {"reasons", std::move(reasons)}});
   // The replicas decide, so a missing voldmgmt matters only if it leaves volumes unknown.
   report.exit_code = reading->from_maps ? kExitPartial : kExitDone;

@@ -42,7 +42,7 @@ std::vector<ReplicaQuarantine> read_quarantines(ReplicatedVolume& volume) {
     for (const mgmt::BrickInstance& replica : mgmt::instances_of(set)) {
       if (replica.is_witness) continue;
       if (status.report(replica.id).answers()) all.push_back(read_quarantine(volume, replica));
-      else all.push_back({replica, {}, "It does not answer."});
+      else all.push_back({replica, {}, "The brick is offline or does not respond."});
     }
   }
   return all;
@@ -52,7 +52,7 @@ std::string quarantine_entry_text(const status::QuarantineEntry& entry) {
   const std::string size = bytes_text(entry.bytes);
   const std::string kept = entry.content == status::EntryContent::kWhole    ? "the whole file, " + size
                            : entry.content == status::EntryContent::kRanges ? "the replaced ranges, " + size
-                           : entry.content == status::EntryContent::kTree   ? "a directory with all that is in it"
+                           : entry.content == status::EntryContent::kTree   ? "a directory with all its contents"
                                                                             : "nothing";
   return fmt::format(
       "  {}  {} UTC  {}\n    {} Kept: {}.{}\n", mgmt::printable(entry.id), time_text(entry.time),
@@ -81,12 +81,13 @@ Report list_quarantines(const ReplicatedVolume& volume, const std::vector<Replic
                                      {"error", each.error.empty() ? Json() : Json(each.error)}});
     if (each.entries.empty()) continue;
     const auto is_tree = [](const auto& entry) { return entry.content == status::EntryContent::kTree; };
-    report.text += fmt::format(
-        "{}:{} holds {}{}, and takes disputed copies up to {}:\n", each.replica.node, folder, bytes_text(held.bytes),
-        std::ranges::any_of(each.entries, is_tree) ? " besides directories" : "", bytes_text(held.disputed_bytes_max));
+    report.text += fmt::format("{}:{} contains {}{} (the limit for disputed copies is {}):\n", each.replica.node,
+                               folder, bytes_text(held.bytes),
+                               std::ranges::any_of(each.entries, is_tree) ? ", not counting directories" : "",
+                               bytes_text(held.disputed_bytes_max));
     for (const status::QuarantineEntry& entry : each.entries) report.text += quarantine_entry_text(entry);
   }
-  if (report.text.empty()) report.text = "No replica that answers has anything in its quarantine.\n";
+  if (report.text.empty()) report.text = "The quarantine is empty on every replica that responds.\n";
   note_missing_answers(report, all);
   return report;
 }
@@ -98,19 +99,21 @@ Explained<Report> restore_entry(const ReplicaQuarantine& holder, const status::Q
   const std::string copy = holder.folder() + "/" + id;
   std::error_code error;
   if (content == status::EntryContent::kNone)
-    return explain("Nothing was changed: the entry only tells of damage, and holds no copy.");
+    return explain("Nothing was changed: the entry only records damage, and contains no copy to restore.");
   if (!std::filesystem::exists(std::filesystem::symlink_status(copy, error)))
     return explain("Nothing was changed: the copy is on " + holder.replica.node + ". Run this command there, as root.");
   if (content == status::EntryContent::kRanges && !std::filesystem::exists(to, error))
-    return explain("Nothing was changed: only the replaced ranges are kept. Name the present file, or a copy of it.");
+    return explain(
+        "Nothing was changed: the entry contains only the byte ranges that were replaced. Specify the current file, or "
+        "a copy of it, as the destination.");
   const auto restored = content == status::EntryContent::kTree
                             ? restore_kept_tree(copy, to)
                             : restore_kept_copy(copy, to, content == status::EntryContent::kWhole);
   if (!restored) {
-    return explain(fmt::format("Cannot write {}: {}. The entry stays, so you can try again.", quote_for_message(to),
-                               std::generic_category().message(restored.error().code)));
+    return explain(fmt::format("Cannot write {}: {}. The entry is still in the quarantine, so you can try again.",
+                               quote_for_message(to), std::generic_category().message(restored.error().code)));
   }
-  return Report{"Restored. The entry stays until you discard it.\n", {{"restored", id}, {"to", to}}};
+  return Report{"Restored. The entry stays in the quarantine until you discard it.\n", {{"restored", id}, {"to", to}}};
 }
 
 Explained<Report> restore_entry(const std::vector<ReplicaQuarantine>& all, const std::string& id,
@@ -119,7 +122,7 @@ Explained<Report> restore_entry(const std::vector<ReplicaQuarantine>& all, const
     for (const status::QuarantineEntry& entry : each.entries)
       if (entry.id == id) return restore_entry(each, entry, to);
   }
-  return explain("Nothing was changed: no replica that answers has the entry " + quote_for_message(id) + ".");
+  return explain("Nothing was changed: none of the replicas that respond has the entry " + quote_for_message(id) + ".");
 }
 
 Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<ReplicaQuarantine>& all,
@@ -135,7 +138,8 @@ Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<Re
   }
   for (const std::string& id : ids) {
     if (std::ranges::none_of(chosen, [&](const auto& each) { return each.second == id; }))
-      return explain("Nothing was changed: no replica that answers has the entry " + quote_for_message(id) + ".");
+      return explain("Nothing was changed: none of the replicas that respond has the entry " + quote_for_message(id) +
+                     ".");
   }
   Report report{"", {{"discarded", Json::array()}}};
   for (const auto& [holder, id] : chosen) {
@@ -161,7 +165,9 @@ Explained<Report> manage_quarantine(const Place& place, const VerbLine& line) {
   if (std::error_code error; restores && std::filesystem::exists(file, error) &&
                              !confirm(place, "This overwrites " + file + ". Do you want to continue?"))
     return declined("volume quarantine");
-  if (discards && !confirm(place, "A discarded copy may be the only sound one of its file. Do you want to continue?"))
+  if (discards && !confirm(place,
+                           "A quarantined copy may be the only intact copy of its file, and discarding it cannot be "
+                           "undone. Do you want to continue?"))
     return declined("volume quarantine");
   auto volume = ReplicatedVolume::read(
       place, name, discards || restores ? ReplicatedVolume::Use::kChange : ReplicatedVolume::Use::kReport);

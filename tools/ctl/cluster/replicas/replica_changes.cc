@@ -22,11 +22,12 @@ namespace {
 constexpr int64_t kSetsTimeoutMs = 30'000;
 constexpr std::chrono::milliseconds kSetsPoll{200};
 
-constexpr const char* kOlderNodesWarning = "After this change, an older voldmgmt cannot join this cluster.";
+constexpr const char* kOlderNodesWarning =
+    "After this change, servers running an older voldmgmt cannot join this cluster.";
 // No mount is connected during a conversion, so their releases are unknown.
 constexpr const char* kConversionWarning =
-    "The bricks stop for the switch, and start again by themselves. The volume must not be mounted anywhere. "
-    "Afterwards, a mount without support for replicas waits or fails with EIO.";
+    "The bricks restart automatically to enable replication. The volume must not be mounted anywhere. Afterward, "
+    "clients whose release does not support replication hang or fail with EIO.";
 
 // What a command is still waiting for.
 struct Outstanding {
@@ -42,7 +43,7 @@ struct Outstanding {
 Report await_outstanding(const Place& place, const std::string& name, Report report,
                          const std::function<void(const Reading&, const Json& brick, Outstanding&)>& look) {
   const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the replicas"; });
-  Outstanding left{Json::array({{{"brick", name}, {"trouble", "voldmgmt does not answer"}}})};
+  Outstanding left{Json::array({{{"brick", name}, {"trouble", "voldmgmt does not respond"}}})};
   for (const int64_t until = boottime_ms() + kSetsTimeoutMs; boottime_ms() < until;
        std::this_thread::sleep_for(kSetsPoll)) {
     const auto reading = read_cluster(place, true, name);
@@ -57,14 +58,15 @@ Report await_outstanding(const Place& place, const std::string& name, Report rep
   }
   add_pending(report, left.pending, "these bricks are not ready yet:");
   if (left.is_healing)
-    add_note(report, "Not all replicas are in sync yet. To follow the heal: voldctl volume heal " + name + " info");
+    add_note(report, "Some replicas are still out of sync. To show the progress of the heal: voldctl volume heal " +
+                         name + " info");
   return report;
 }
 
 void look_at_set(const Reading& reading, const Json& brick, Outstanding& left) {
   if (!brick.contains("replicas")) return;
   const auto set = mgmt::SetStatus::of(instance_ids(brick), reading.status->bricks);
-  if (!set.primary.serves) return left.add(brick, "its replica set does not serve");
+  if (!set.primary.serves) return left.add(brick, "its replica set is down");
   const auto has_joined = [&](const Json& replica) {
     return !replica.value("leaving", false) && set.primary.view->voters.contains(instance_id(replica));
   };
@@ -73,10 +75,11 @@ void look_at_set(const Reading& reading, const Json& brick, Outstanding& left) {
 
 void look_at_removal(const Reading& reading, const Json& brick, Outstanding& left) {
   for (const Json& replica : instances_of(brick)) {
-    if (replica.value("leaving", false)) left.add(replica, "it is still leaving; see voldctl doctor");
+    if (replica.value("leaving", false)) left.add(replica, "it is still being removed; see voldctl doctor");
   }
   const status::Brick& live = reading.live(brick);
-  if (!live.online || live.replica.has_value() != brick.contains("replicas")) left.add(brick, "it does not serve");
+  if (!live.online || live.replica.has_value() != brick.contains("replicas"))
+    left.add(brick, "it is offline, or has not restarted yet");
 }
 
 Arguments shape_warnings(const Place& place, const dht::ReplicaShape& shape) {
@@ -117,13 +120,14 @@ Explained<Report> stop_replica(const Place& place, const std::string& name, cons
   auto report = changed("reset-brick", name,
                         change_volume(place, kRequestOp<mgmt::SetReplicaOffline>, name, {.bricks = Arguments{text}}));
   if (!report) return report;
-  report->text += fmt::format("Change its disk, and then: voldctl volume reset-brick {0} {1} {1} commit\n", name, text);
+  report->text +=
+      fmt::format("Replace its disk, and then run: voldctl volume reset-brick {0} {1} {1} commit\n", name, text);
   return await_outstanding(place, name, std::move(*report),
                            [&](const Reading& reading, const Json& brick, Outstanding& left) {
                              for (const Json& replica : instances_of(brick)) {
                                const status::Brick& live = reading.live(replica);
                                if (is_named(replica, text) && (live.online || *live.unsure))
-                                 left.add(replica, "it may still run");
+                                 left.add(replica, "it may still be running");
                                else if (is_named(replica, text) && *live.write_protected)
                                  left.add(replica, "it is still write-protected; unmount its directory");
                              }
@@ -143,18 +147,18 @@ Explained<std::optional<dht::ReplicaShape>> shape_on_line(const std::string& ver
     const std::string& value = line.all(key == "replica" ? "COPIES" : "N").front();
     const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), counts[key]);
     if (error != std::errc() || end != value.data() + value.size())
-      return refuse(fmt::format("`{}` takes a number, and not {}.", key, quote_for_message(value)));
+      return refuse(fmt::format("`{}` requires a number, not {}.", key, quote_for_message(value)));
   }
   const Arguments& bricks = line.all(kBrickTerm);
   for (const char* kind : {"thin-arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
     if (std::ranges::count(bricks, kind) != 0)
-      return refuse(fmt::format("voldfs has distributed and replicated volumes. There is no `{}`.", kind));
+      return refuse(fmt::format("voldfs supports only distributed and replicated volumes, not `{}`.", kind));
   }
   const auto is_misplaced = [&](const char* key) {
     return line.all(key).size() > 1 || std::ranges::count(bricks, key) != 0;
   };
   if (is_misplaced("replica") || is_misplaced("arbiter"))
-    return refuse("Say `replica N [arbiter 1]` once, before the bricks.");
+    return refuse("Specify `replica N [arbiter 1]` only once, before the bricks.");
   if (counts.empty()) return std::nullopt;
   const auto shape = dht::ReplicaShape::from_counts(counts["replica"], counts["arbiter"]);
   if (!shape) return refuse(shape.error());
@@ -184,12 +188,16 @@ Explained<Report> add_replicas(const Place& place, const Json& volume, const dht
 
 Explained<Report> remove_replicas(const Place& place, const Json& volume, const dht::ReplicaShape& shape,
                                   const Arguments& bricks) {
-  const char* warning = shape.is_plain() ? "Each file will have one copy. The bricks that stay restart as plain bricks."
-                                         : dht::kTwoReplicasWarning;
+  const char* warning =
+      shape.is_plain()
+          ? "Each file will have only one copy. The remaining bricks restart as plain bricks, without replication."
+          : dht::kTwoReplicasWarning;
   auto report = reshape(place, "remove-brick force", kRequestOp<mgmt::RemoveReplicas>, volume, shape,
                         {.bricks = bricks}, {warning});
   if (!report) return report;
-  report->text += "Nothing was erased. The removed directories keep copies that are not updated any more.\n";
+  report->text +=
+      "No data was deleted. The directories of the removed bricks still contain their files, which are no longer "
+      "updated.\n";
   return await_outstanding(place, volume.at("map").at("volume").at("name"), std::move(*report), look_at_removal);
 }
 
@@ -199,14 +207,15 @@ Explained<Report> replace_replica(const Place& place, const std::string& verb, c
   auto report = changed(verb, name, change_volume(place, kRequestOp<mgmt::ReplaceReplica>, name, fields));
   if (!report) return report;
   if (report->json.at("result").contains("leaving"))
-    report->text += pair[0] + " leaves by itself when " + pair[1] + " is in sync.\n";
+    report->text += pair[0] + " will be removed automatically when " + pair[1] + " is in sync.\n";
   return await_outstanding(
       place, name, std::move(*report), [&](const Reading& reading, const Json& brick, Outstanding& left) {
         for (const Json& replica : instances_of(brick)) {
           if (!is_named(replica, pair[1])) continue;
           const auto set = mgmt::SetStatus::of(instance_ids(brick), reading.status->bricks);
           const auto is_usable = [&](const Id& id) { return set.report(id).answers() && !set.is_superseded(id); };
-          if (!is_usable(instance_id(replica))) left.add(replica, "it is down, or must be emptied; see voldctl doctor");
+          if (!is_usable(instance_id(replica)))
+            left.add(replica, "it is offline, or its directory must be emptied; see voldctl doctor");
           // With another replica still to be replaced, the set cannot settle.
           else if (std::ranges::all_of(instance_ids(brick), is_usable)) look_at_set(reading, brick, left);
         }

@@ -11,11 +11,11 @@ namespace voldfs::ctl {
 namespace {
 
 constexpr const char* kPromotionRisk =
-    "A promotion makes this replica the only copy that counts. Every change that it lacks is lost, even if fsync had "
-    "succeeded. If other replicas of the set still run elsewhere, or come back while this one is out of reach, both "
-    "sides accept changes, and these cannot be merged.";
+    "A promotion makes this replica the only valid copy. Every change that it is missing is lost, even if fsync had "
+    "succeeded. If other replicas of the set are still running, or come back while this one is unreachable, both sides "
+    "accept changes that cannot be merged (split brain).";
 constexpr const char* kLowMinimumRisk =
-    "Until another replica is in sync, changes may be on one disk only, and are lost with it.";
+    "Until another replica is in sync, changes may be stored on only one disk, and are lost if that disk fails.";
 
 // Runs `work` on the volume, and puts the verb's title before its refusal, and before the text of a change.
 Explained<Report> run_on_replicas(const Place& place, const char* verb, const std::string& name,
@@ -60,17 +60,18 @@ Report show_heal_info(const ReplicatedVolume& volume, const std::string& name, c
   const std::vector<HealSet> sets = heal_report(volume.json().at("map"), volume.reading().status->bricks);
   Report report = report_of(volume.reading(), kind == "summary" ? heal_summary_text(sets) : heal_info_text(sets),
                             {{"sets", status::written(sets)}, {"split_brain", 0}});
-  if (kind == "split-brain") report.text = "No file is in split brain: only the primary of a set accepts changes.\n";
+  if (kind == "split-brain")
+    report.text = "No file is in split brain, because only the primary of a set accepts changes.\n";
   report.exit_code = kExitDone;  // a primary knows all of its set, whoever else is missing
   for (const HealSet& set : sets) {
     if (set.primary->empty())
-      mark_incomplete(report,
-                      "No primary of set " + std::to_string(set.ordinal) + " answers, so its backlog is unknown.");
+      mark_incomplete(report, "No primary of set " + std::to_string(set.ordinal) +
+                                  " responds, so the number of pending heals is unknown.");
   }
   for (const dht::BrickEntry& set : volume.sets()) {
     if (volume.status_of(set.id).primary.serves) continue;
     const auto outage = mgmt::SetOutage::of(name, set, volume.reading().status->bricks);
-    add_note(report, fmt::format("Set {} is down. It waits for {}", set.ordinal, outage.awaited));
+    add_note(report, fmt::format("Set {} is down. It is waiting for {}", set.ordinal, outage.awaited));
   }
   return report;
 }
@@ -83,7 +84,7 @@ Explained<Report> begin_heal(ReplicatedVolume& volume, const VerbLine& line) {
   if (!line.has("source")) return command_sets(volume, volume.sets(), {{"command", "verify"}});
   const auto source = volume.replica_named(line[kBrickTerm]);
   if (!source) return explain(source.error());
-  if (source->is_witness) return explain(line[kBrickTerm] + " is an arbiter, and has no files.");
+  if (source->is_witness) return explain(line[kBrickTerm] + " is an arbiter, which stores no files.");
   return command_sets(volume, {set_holding(volume, *source)}, {{"command", "verify"}, {"source", source->id.uuid()}});
 }
 
@@ -96,7 +97,7 @@ Report await_primary(ReplicatedVolume& volume, const dht::BrickEntry& set,
     primary = volume.status_of(set.id).primary;
     return primary.serves && wanted(primary.id);
   });
-  if (!is_done) mark_incomplete(report, "The command was taken, but the new primary does not serve yet.");
+  if (!is_done) mark_incomplete(report, "The command was accepted, but the new primary is not serving clients yet.");
   if (const auto found = std::ranges::find(set.replicas, primary.id, &ReplicaEntry::id); found != set.replicas.end()) {
     report.json["primary"] = found->node + ":" + found->path;
     report.text = fmt::format("The primary of set {} is {}:{}.\n", set.ordinal, found->node, found->path);
@@ -124,11 +125,15 @@ Explained<Report> serve_with_one_copy(ReplicatedVolume& volume) {
   std::vector<dht::BrickEntry> sets = volume.sets();
   const auto serves = [&](const dht::BrickEntry& set) { return volume.status_of(set.id).primary.serves; };
   std::erase_if(sets, serves);
-  if (sets.empty()) return explain("Every set serves. For a lasting change, set the option cluster.min-in-sync.");
+  if (sets.empty())
+    return explain(
+        "No replica set is down, so there is nothing to do. To change the minimum permanently, set the option "
+        "cluster.min-in-sync.");
   auto report = command_sets(volume, sets, {{"command", "min-in-sync"}, {"value", 1}});
   if (!report) return report;
   if (report->exit_code == kExitDone && !volume.await([&] { return std::ranges::all_of(sets, serves); }))
-    mark_incomplete(*report, "Not every set serves yet. A set also needs a majority of its replicas running.");
+    mark_incomplete(*report,
+                    "Some replica sets are still down. A set also requires a majority of its replicas to be online.");
   return report;
 }
 
@@ -136,21 +141,27 @@ Explained<Report> force_promotion(ReplicatedVolume& volume, const std::string& b
   const auto replica = volume.replica_named(brick);
   if (!replica) return explain(replica.error());
   const mgmt::SetStatus status = volume.status_of(replica->brick_id);
-  if (replica->is_witness) return explain(brick + " is an arbiter, and has no files.");
-  if (status.primary.serves) return explain("The set serves, and needs no promotion. hand-over moves its primary.");
+  if (replica->is_witness) return explain(brick + " is an arbiter, which stores no files.");
+  if (status.primary.serves)
+    return explain(
+        "The replica set is up, so no promotion is needed. To change its primary, use voldctl volume hand-over.");
   if (status.primary.answers() && status.primary.id != replica->id)
-    return explain("Another replica is the primary, and has the newest files. Promote that one, or turn it off first.");
+    return explain("Another replica is the primary, and has the newest data. Promote that replica, or stop it first.");
   for (const ReplicaEntry& other : set_holding(volume, *replica).replicas) {
     if (other.id == status.more_current_than(replica->id))
-      return explain(mgmt::name_of(other) + " is up and has newer files. Promote that one, or turn it off first.");
+      return explain(mgmt::name_of(other) + " is online and has newer data. Promote that replica, or stop it first.");
   }
   if (!force) {
-    return explain(fmt::format("Nothing was changed. {} Make sure that the other servers stay off, and add `force`.",
-                               kPromotionRisk));
+    return explain(
+        fmt::format("Nothing was changed. {} Make sure that the other servers stay powered off, and then repeat the "
+                    "command with `force`.",
+                    kPromotionRisk));
   }
   if (const auto taken = volume.command(*replica, {{"command", "promote"}}); !taken) return explain(taken.error());
   Report report = await_primary(volume, set_holding(volume, *replica), [&](const Id& id) { return id == replica->id; });
-  report.text += "The other replicas keep their files and take no part. Renew them by replace-brick or reset-brick.\n";
+  report.text +=
+      "The other replicas keep their files, but are excluded from the set. Rebuild them with replace-brick or "
+      "reset-brick.\n";
   add_note(report, kPromotionRisk);
   return report;
 }
@@ -164,12 +175,14 @@ Explained<Report> heal_volume(const Place& place, const VerbLine& line) {
       return show_heal_info(volume, name, line.keywords.back());
     });
   }
-  if (line.has("source") && !confirm(place, "Where the copies differ and have no majority, " + line[kBrickTerm] +
-                                                " overwrites the others. Do you want to continue?"))
+  if (line.has("source") && !confirm(place, "Where the copies differ and none has a majority, the copy on " +
+                                                line[kBrickTerm] + " overwrites the others. Do you want to continue?"))
     return declined("volume heal");
   auto report = run_on_replicas(place, "heal", name, ReplicatedVolume::Use::kChange,
                                 [&](ReplicatedVolume& volume) { return begin_heal(volume, line); });
-  if (report) report->text += "It runs in the background. To follow it: voldctl volume heal " + name + " info\n";
+  if (report)
+    report->text +=
+        "The operation runs in the background. To show its progress: voldctl volume heal " + name + " info\n";
   return report;
 }
 

@@ -33,7 +33,8 @@ Explained<ReplicatedVolume> ReplicatedVolume::read(const Place& place, const std
     if (brick.state != dht::BrickState::kGone && !brick.replicas.empty()) volume.sets_.push_back(brick);
   }
   if (volume.sets_.empty())
-    return explain("Volume " + name + " is not of type replicate: it has one copy of each file, and nothing to heal.");
+    return explain("Volume " + name +
+                   " is not of type replicate. It has only one copy of each file, so there is nothing to heal.");
   if (!volume.volume_.value("started", false)) return explain("Volume " + name + " is not started.");
   return volume;
 }
@@ -61,7 +62,8 @@ Explained<Json> ReplicatedVolume::ask(const mgmt::BrickInstance& replica, const 
     if (!secrets) return explain(secrets.error());
     const Json volume = secrets->state.at("volumes").value(name_, Json::object());
     contact_.secret = volume.value("servers_key", volume.value("secret", ""));
-    if (contact_.secret.empty()) return explain("This node does not have the volume's secret: ask another node.");
+    if (contact_.secret.empty())
+      return explain("This server does not have the volume's secret. Run the command on another server.");
   }
   contact_.brick = replica;
   return mgmt::command_replica(contact_, command, kReplicaCommandMs);
@@ -72,7 +74,7 @@ Explained<void> ReplicatedVolume::command_primary(const dht::BrickEntry& set, co
   for (const mgmt::BrickInstance& replica : mgmt::instances_of(set)) {
     if (replica.id == primary) return this->command(replica, command);
   }
-  return explain("No primary answers. See voldctl volume heal " + name_ + " info.");
+  return explain("No primary responds. See voldctl volume heal " + name_ + " info.");
 }
 
 bool ReplicatedVolume::await(const std::function<bool()>& holds) {

@@ -18,9 +18,10 @@ void note_older_daemons(Json& answer) {
   const auto is_older = [](const Json& node) { return parse_release(node.value("version", "")) < own_release(); };
   if (!std::all_of(nodes.begin(), nodes.end(), is_older)) return;
   answer.at("findings")
-      .push_back(status::written(
-          Concern{"warning", "versions", "voldmgmt runs an older release than this voldctl, " VOLDFS_VERSION ".",
-                  "Update the servers. After a tarball: systemctl restart voldmgmt", "all nodes"}));
+      .push_back(status::written(Concern{
+          "warning", "versions", "voldmgmt runs an older release than this voldctl, " VOLDFS_VERSION ".",
+          "Update voldfs on the servers. If you installed it from a tarball, also run: systemctl restart voldmgmt",
+          "all nodes"}));
 }
 
 }  // namespace
@@ -45,18 +46,19 @@ Explained<Json> examination(const Place& place) {
     found.emplace("node", "this node");
     findings.push_back(std::move(found));
   };
-  say(mgmt::finding("error", "state", daemon_trouble(place) + ".",
-                    daemon_runs(place)
-                        ? "Look into its log (journalctl -u voldmgmt), then: systemctl restart voldmgmt. "
-                          "Bricks and mounts go on meanwhile."
-                        : "systemctl start voldmgmt, and if it does not stay: journalctl -u voldmgmt"));
+  say(mgmt::finding(
+      "error", "state", daemon_trouble(place) + ".",
+      daemon_runs(place)
+          ? "Check its log (journalctl -u voldmgmt), and then run: systemctl restart voldmgmt. Bricks and mounts keep "
+            "running in the meantime."
+          : "Run systemctl start voldmgmt. If it does not keep running, check its log: journalctl -u voldmgmt"));
   const bool nothing = kept.document.is_null();
   if (kept.error != 0)
-    say(mgmt::finding("error", "state",
-                      "The state in " + place.state_dir + "/state.json " + kept.trouble() +
-                          (nothing ? ", so that nothing else can be examined."
-                                   : "; the rest is examined by its copy, " + kept.path + "."),
-                      "voldmgmt writes it again when it starts."));
+    say(mgmt::finding(
+        "error", "state",
+        "The cluster configuration in " + place.state_dir + "/state.json " + kept.trouble() +
+            (nothing ? ", so nothing else can be checked." : ". The remaining checks use its copy, " + kept.path + "."),
+        "Start voldmgmt, which rewrites the file."));
   if (nothing) {
     for (const char* area : {"bricks", "ports", "attributes", "maps", "locks", "mounts"}) unexamined.push_back(area);
   } else if (const auto state = mgmt::ClusterState::from_json(kept.document.value("state", Json())); state) {

@@ -39,7 +39,7 @@ std::string volume_table(const std::vector<VolumeSummary>& volumes) {
                space(volume.free_bytes),
                std::to_string(volume.clients)});
   }
-  return volumes.empty() ? "There are no volumes yet: voldctl volume create --help\n" : table.text();
+  return volumes.empty() ? "There are no volumes yet. To create one, see voldctl volume create --help\n" : table.text();
 }
 
 // Empty if no volume has any.
@@ -64,7 +64,8 @@ std::string attention_text(const std::vector<Concern>& concerns) {
   std::string text = "Needs attention:\n";
   for (size_t i = 0; i < std::min(concerns.size(), kConcernsShownMax); ++i) text += concern_text(concerns[i]);
   if (concerns.size() > kConcernsShownMax)
-    text += fmt::format("  and {} more: voldctl doctor\n", concerns.size() - kConcernsShownMax);
+    text +=
+        fmt::format("  and {} more. To list all problems, run voldctl doctor\n", concerns.size() - kConcernsShownMax);
   return text;
 }
 
@@ -90,7 +91,8 @@ Explained<Report> show_cluster_status(const Place& place) {
   if (!reading) return explain(reading.error());
   std::vector<Concern> findings;
   if (const auto answer = examined.get()) answer->at("findings").get_to(findings);
-  else findings.push_back({"error", "state", "The nodes could not be examined. " + answer.error(), "voldctl doctor"});
+  else
+    findings.push_back({"error", "state", "The health checks could not be run. " + answer.error(), "voldctl doctor"});
 
   const ClusterSummary cluster = summarize(*reading, findings);
   Report report = report_of(*reading, cluster_status_text(cluster), status::written(cluster));

@@ -63,10 +63,11 @@ void add_volume_summary(const std::string& name, const Json& volume, const statu
   summary.snapshots.held = snapshot_health_of(volume, bricks);
   cluster.volumes.push_back(summary);
   if (summary.health < Health::kDegraded) return;
-  cluster.attention.push_back({summary.health == Health::kDown || !silent.empty() ? "error" : "warning", "bricks",
-                               fmt::format("Volume {} is {}.{}", name, to_string(summary.health),
-                                           silent.empty() ? "" : " No answer from " + listed(silent) + "."),
-                               "voldctl volume status " + name});
+  cluster.attention.push_back(
+      {summary.health == Health::kDown || !silent.empty() ? "error" : "warning", "bricks",
+       fmt::format("Volume {} is {}.{}", name, to_string(summary.health),
+                   silent.empty() ? "" : " These bricks are offline or do not respond: " + listed(silent) + "."),
+       "voldctl volume status " + name});
 }
 
 }  // namespace

@@ -152,7 +152,7 @@ std::string volume_clients_text(const std::string& name, const Json& volume, con
     const status::Brick& live = live_in(bricks, brick);
     text += std::string(kLine) + "Brick : " + host_and_path(brick) + "\n";
     if (!live.clients.has_value() && !live.replica.has_value()) {
-      text += coloured("It does not answer.", Colour::kBad) + "\n";
+      text += coloured("The brick is offline or does not respond.", Colour::kBad) + "\n";
       continue;
     }
     const std::vector<status::Client>& clients = *live.clients;  // only a primary has any

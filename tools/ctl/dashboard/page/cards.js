@@ -27,7 +27,7 @@ const tile = (title, value, detail, isBad) =>
 
 /** @param {Overview} overview */
 function nodesTile({about, nodes}) {
-  if (about.from_files) return tile('Nodes up', `? / ${nodes.length}`, 'not known without voldmgmt');
+  if (about.from_files) return tile('Nodes up', `? / ${nodes.length}`, 'unknown without voldmgmt');
   const up = nodes.filter((node) => node.state === 'up').length;
   return tile('Nodes up', `${up} / ${nodes.length}`, about.quorum ? 'with quorum' : 'no quorum', up < nodes.length);
 }
@@ -47,7 +47,7 @@ export function summaryTiles(overview) {
     tile('Bricks up', `${up} / ${up + down}`, `in ${counted(started.length, 'started volume')}`, down > 0),
     tile('Free space', bytes(up ? space.free_bytes : null), `of ${bytes(space.total_bytes)} online`),
     tile('Fullest brick', percent(share), fullest ? `on ${fullest.host}` : '', (share || 0) > NEARLY_FULL),
-    tile('Clients', String(clients.length), `of ${counted(used.size, 'volume')}`),
+    tile('Clients', String(clients.length), `using ${counted(used.size, 'volume')}`),
   ];
 }
 
@@ -84,8 +84,8 @@ export function taskEntry(task) {
       Boolean(task.seconds_left) && `about ${seconds(task.seconds_left)} to go`,
       isActive && task.waiting > 0 && `${counted(task.waiting, 'file')} waiting`,
       task.failures > 0 && counted(task.failures, 'failure'),
-      task.bricks_down > 0 && `no figures from ${counted(task.bricks_down, 'brick')}`,
-      isDone && task.running && task.kind === 'remove-brick' && !task.auto_commit && 'waits for its commit'));
+      task.bricks_down > 0 && `no data from ${counted(task.bricks_down, 'brick')}`,
+      isDone && task.running && task.kind === 'remove-brick' && !task.auto_commit && 'waiting for commit'));
 }
 
 /** @param {Job} job */

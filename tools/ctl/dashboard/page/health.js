@@ -91,6 +91,6 @@ export function clusterHealth({about, nodes, bricks}, findings) {
   if (about.from_files) faults.push({text: 'No voldmgmt', tone: 'warn'});
   else if (!about.quorum) faults.push({text: 'No quorum', tone: 'bad'});
   add(bricks.filter(isNearlyFull), 'brick', 'nearly full', 'warn');
-  add(findings, 'finding', 'by doctor', findings.some((each) => each.severity === 'error') ? 'bad' : 'warn');
+  add(findings, 'finding', 'from doctor', findings.some((each) => each.severity === 'error') ? 'bad' : 'warn');
   return faults.length > 0 ? faults : [{text: 'Healthy', tone: 'good'}];
 }

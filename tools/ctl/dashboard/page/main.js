@@ -16,7 +16,7 @@ const plots = [
     {label: 'read', field: 'read_bytes_per_s', tone: 'accent'},
     {label: 'written', field: 'written_bytes_per_s', tone: 'second'},
   ], {binary: true}),
-  new Plot(byId('operations'), perSecond, [{label: 'all kinds', field: 'ops_per_s', tone: 'accent'}]),
+  new Plot(byId('operations'), perSecond, [{label: 'total', field: 'ops_per_s', tone: 'accent'}]),
   new Plot(byId('latency'), microseconds, [{label: 'mean', field: 'latency_us', tone: 'accent'}]),
 ];
 
@@ -125,7 +125,7 @@ async function refresh() {
     if (response.ok) received = {status: await response.json(), volume, timeMs: Date.now()};
     fetchError = response.ok ? '' : await response.text();
   } catch (error) {
-    fetchError = `voldctl dashboard does not answer (${error}). If it has ended, start it and open its new URL.`;
+    fetchError = `voldctl dashboard does not respond (${error}). If it has exited, restart it and open the new URL.`;
   }
   show();
 }
