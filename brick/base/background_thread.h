@@ -3,13 +3,13 @@
 #include <pthread.h>
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <stop_token>
 #include <thread>
+
+#include "brick/base/mutex.h"
 
 namespace voldfs {
 
@@ -17,7 +17,7 @@ namespace voldfs {
 class Wakeup {
  public:
   void notify() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_notified_ = true;
     changed_.notify_all();
   }
@@ -29,8 +29,8 @@ class Wakeup {
 
   // Returns at once if notify() was called since the last wait. False: stop() was called.
   bool wait(std::optional<int64_t> timeout_ms = std::nullopt) {
-    std::unique_lock lock(mutex_);
-    const auto is_due = [this] { return is_notified_ || stop_.stop_requested(); };
+    MutexLock lock(mutex_);
+    const auto is_due = [this]() REQUIRES(mutex_) { return is_notified_ || stop_.stop_requested(); };
     if (timeout_ms) changed_.wait_for(lock, std::chrono::milliseconds(*timeout_ms), is_due);
     else changed_.wait(lock, is_due);
     is_notified_ = false;
@@ -38,9 +38,10 @@ class Wakeup {
   }
 
  private:
-  std::mutex mutex_;  // may be taken under any other
-  std::condition_variable changed_;
-  bool is_notified_ = false;  // guarded by mutex_
+  // It may be taken under any other lock, and no other lock is taken while it is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable changed_;
+  bool is_notified_ GUARDED_BY(mutex_) = false;
   std::stop_source stop_;
 };
 

@@ -74,10 +74,15 @@ using ConditionVariable = std::condition_variable_any;
 template <LockLevel kLevel>
 class VOLDFS_THREAD_SAFETY(capability("mutex")) Mutex : public NativeMutex<kLevel> {};
 
+// The parameter type for a function that unlocks and relocks its caller's MutexLock. The analysis cannot follow a lock
+// through a reference, so declare the function with REQUIRES, and do not use guarded members while it is unlocked.
+template <LockLevel kLevel>
+using NativeLock = std::unique_lock<NativeMutex<kLevel>>;
+
 // The analysis does not see the locks of libstdc++.
 template <LockLevel kLevel>
-class VOLDFS_THREAD_SAFETY(scoped_lockable) MutexLock : public std::unique_lock<NativeMutex<kLevel>> {
-  using Native = std::unique_lock<NativeMutex<kLevel>>;
+class VOLDFS_THREAD_SAFETY(scoped_lockable) MutexLock : public NativeLock<kLevel> {
+  using Native = NativeLock<kLevel>;
 
  public:
   explicit MutexLock(Mutex<kLevel>& mutex) VOLDFS_THREAD_SAFETY(acquire_capability(mutex)) : Native(mutex) {}

@@ -3,11 +3,11 @@
 #include <sys/eventfd.h>
 
 #include <cstdint>
-#include <mutex>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/unique_fd.h"
 #include "brick/wire/ops.h"
 
@@ -19,7 +19,7 @@ class AckQueue {
  public:
   // Starts the queue of a new connection and returns its number. The brick repeats what was not acknowledged.
   uint64_t begin_connection() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     ready_.clear();
     sender_ = std::this_thread::get_id();
     return ++connection_;
@@ -27,7 +27,7 @@ class AckQueue {
 
   // Ignores the acknowledgement if a later connection has begun.
   void add(uint64_t connection, const wire::AckKeepBody& ack) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (connection != connection_) return;
     ready_.push_back(ack);
     if (std::this_thread::get_id() == sender_ || std::exchange(is_signalled_, true)) return;
@@ -35,7 +35,7 @@ class AckQueue {
   }
 
   std::vector<wire::AckKeepBody> take() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     eventfd_t ignored = 0;
     if (std::exchange(is_signalled_, false)) ::eventfd_read(wake_.get(), &ignored);
     return std::exchange(ready_, {});
@@ -46,11 +46,12 @@ class AckQueue {
 
  private:
   const unique_fd wake_{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
-  std::mutex mutex_;
-  std::vector<wire::AckKeepBody> ready_;  // guarded by mutex_
-  uint64_t connection_ = 0;               // guarded by mutex_
-  std::thread::id sender_;                // guarded by mutex_
-  bool is_signalled_ = false;             // guarded by mutex_
+  // No other lock is taken while it is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::vector<wire::AckKeepBody> ready_ GUARDED_BY(mutex_);
+  uint64_t connection_ GUARDED_BY(mutex_) = 0;
+  std::thread::id sender_ GUARDED_BY(mutex_);
+  bool is_signalled_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::client

@@ -2,10 +2,9 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <optional>
 
+#include "brick/base/mutex.h"
 #include "brick/client/background_thread.h"
 #include "brick/client/connection.h"
 #include "brick/wire/view.h"
@@ -19,11 +18,11 @@ using Replies = std::vector<Result<wire::Reply>>;
 Replies ask_in_parallel(const BrickAddress& set, const ClientOptions& options, wire::Op op,
                         std::span<const std::byte> data, bool (*suffices)(const wire::Reply&)) {
   const size_t count = set.replicas.size();
-  std::mutex mutex;  // guards the next three
+  Mutex<LockLevel::kUnordered> mutex;  // Guards the next three variables. No other lock is taken while it is held.
   Replies replies;
   size_t answered = 0;
   bool has_enough = false;
-  std::condition_variable changed;
+  ConditionVariable changed;
   for (size_t i = 0; i < count; ++i) replies.emplace_back(fail(ETIMEDOUT));
 
   std::vector<std::jthread> threads;
@@ -31,7 +30,7 @@ Replies ask_in_parallel(const BrickAddress& set, const ClientOptions& options, w
     const auto ask_one = [&, i](const std::stop_token& cut) {
       auto reply = ask_endpoint(set.of_replica(i), options, wire::Request(op, data), cut);
       if (cut.stop_requested()) return;
-      const std::lock_guard lock(mutex);
+      const MutexLock lock(mutex);
       has_enough = has_enough || (reply && suffices(*reply));
       replies[i] = std::move(reply);
       ++answered;
@@ -40,7 +39,7 @@ Replies ask_in_parallel(const BrickAddress& set, const ClientOptions& options, w
     if (!threads.emplace_back(start_background_thread(ask_one)).joinable()) ask_one({});
   }
   {
-    std::unique_lock lock(mutex);
+    MutexLock lock(mutex);
     changed.wait_for(lock, std::chrono::milliseconds(options.connect_timeout_ms),
                      [&] { return has_enough || answered == count; });
     if (has_enough) changed.wait_for(lock, std::chrono::milliseconds(kStragglerMs), [&] { return answered == count; });

@@ -28,14 +28,14 @@ Result<size_t> CopyClient::read(const wire::CopyVersion& version, uint64_t offse
   if (size || !may_begin || size.error().code == ESTALE) return size;
   if (const int64_t now_ms = boottime_ms(); rests_until_ms_.exchange(now_ms + kRestMs) <= now_ms)
     spdlog::info("local_reads_paused brick={} error={}", replica_.ordinal, size.error().code);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   idle_.clear();
   return size;
 }
 
 Result<std::unique_ptr<Connection>> CopyClient::take_connection(int cpu) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const int64_t oldest_ms = boottime_ms() - options_.idle_close_ms;  // the secondary closes them a while later
     std::erase_if(idle_, [oldest_ms](const Idle& idle) { return idle.since_ms < oldest_ms; });
     if (!idle_.empty()) {
@@ -66,7 +66,7 @@ Result<size_t> CopyClient::exchange(const wire::CopyReadBody& body, std::span<st
   wire::Reply reply;
   if (const auto received = (*connection)->receive(reply, into); !received) return fail(received.error());
   if (reply.header.op != request.header().op || reply.data.size() > into.size()) return fail(EPROTO);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   idle_.push_back({std::move(*connection), cpu, boottime_ms()});
   if (reply.header.status != 0) return fail(static_cast<int>(reply.header.status));
   return reply.data.size();

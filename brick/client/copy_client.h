@@ -2,10 +2,10 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/client/connection.h"
 #include "brick/wire/read_grant.h"
 
@@ -42,8 +42,8 @@ class CopyClient {
   ClientOptions options_;
   std::atomic<size_t> reads_ = 0;
   std::atomic<int64_t> rests_until_ms_ = 0, spreads_until_ms_ = 0;
-  std::mutex mutex_;
-  std::vector<Idle> idle_;  // guarded by mutex_; the oldest first
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::vector<Idle> idle_ GUARDED_BY(mutex_);  // the oldest first
 };
 
 }  // namespace voldfs::client

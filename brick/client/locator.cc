@@ -20,7 +20,7 @@ Locator::Locator(BrickAddress address, const ClientOptions& options)
       paths_(address_, options) {}
 
 BrickAddress Locator::address() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   BrickAddress address = endpoint_;
   address.replicas = address_.replicas;
   return address;
@@ -28,11 +28,11 @@ BrickAddress Locator::address() const {
 
 // Connections stay: a primary that the map has dropped serves until it has handed over.
 void Locator::move_to(BrickAddress address) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (address.replicas != address_.replicas) ++search_;
   address_ = std::move(address);
   paths_.move_to(address_);
-  std::erase_if(heard_, [this](const auto& each) {
+  std::erase_if(heard_, [this](const auto& each) REQUIRES(mutex_) {
     return std::ranges::count(address_.replicas, each.first, &ReplicaAddress::id) == 0;
   });
   if (address_.replicas.empty()) {
@@ -46,17 +46,17 @@ void Locator::move_to(BrickAddress address) {
 }
 
 bool Locator::is_replicated() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return !address_.replicas.empty();
 }
 
 uint64_t Locator::map_version() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return map_version_;
 }
 
 Result<std::unique_ptr<Connection>> Locator::open(ConnectionKind kind, uint64_t session) const {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (is_deposed_) return fail(wire::kNotPrimary);
   const BrickAddress endpoint = endpoint_;
   const std::stop_token cut = cut_.get_token();
@@ -65,13 +65,14 @@ Result<std::unique_ptr<Connection>> Locator::open(ConnectionKind kind, uint64_t 
 }
 
 Result<void> Locator::find_primary() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   trusted_until_ms_ = 0;
   if (address_.replicas.empty()) return {};
   start_watch();
   changed_.notify_all();
-  const bool is_found = changed_.wait_for(lock, options_.cancel, std::chrono::milliseconds(kPrimaryWaitMs),
-                                          [this] { return is_confirmed_ || address_.replicas.empty(); });
+  const bool is_found =
+      changed_.wait_for(lock, options_.cancel, std::chrono::milliseconds(kPrimaryWaitMs),
+                        [this]() REQUIRES(mutex_) { return is_confirmed_ || address_.replicas.empty(); });
   is_confirmed_ = false;
   return is_found ? Result<void>() : fail(why_not_found());
 }
@@ -88,7 +89,7 @@ Error Locator::why_not_found() const {
 }
 
 void Locator::trust_until(int64_t until_ms) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (paths_.loses_frames(endpoint_replica_)) {
     if (std::exchange(trusted_until_ms_, 0) != 0) changed_.notify_all();
     return;
@@ -99,22 +100,22 @@ void Locator::trust_until(int64_t until_ms) {
 }
 
 void Locator::suspect_path() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   paths_.suspect(endpoint_replica_);
 }
 
 bool Locator::loses_frames() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return paths_.loses_frames(endpoint_replica_);
 }
 
 void Locator::survey_paths() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   paths_.survey(endpoint_replica_);
 }
 
 bool Locator::reaches_all() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return paths_.reaches_all_but(endpoint_replica_);
 }
 
@@ -124,14 +125,14 @@ void Locator::start_watch() {
 
 void Locator::watch(const std::stop_token& stop) {
   ::pthread_setname_np(::pthread_self(), "primary_watch");
-  const auto trust_left_ms = [this] {
+  const auto trust_left_ms = [this]() REQUIRES(mutex_) {
     return address_.replicas.empty() ? INT64_MAX : trusted_until_ms_ - boottime_ms();
   };
   while (!stop.stop_requested()) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     // In steps, because this wait's clock stands still while the host is suspended.
     const std::chrono::milliseconds step(std::clamp<int64_t>(trust_left_ms(), 0, kSilenceMs));
-    if (!changed_.wait_for(lock, stop, step, [&] { return trust_left_ms() <= 0; })) continue;
+    if (!changed_.wait_for(lock, stop, step, [&]() REQUIRES(mutex_) { return trust_left_ms() <= 0; })) continue;
     for (auto& [id, heard] : heard_) heard.error = Error(ETIMEDOUT);
     const BrickAddress set = address_;
     const uint64_t number = search_;
@@ -142,12 +143,12 @@ void Locator::watch(const std::stop_token& stop) {
 }
 
 void Locator::search(const BrickAddress& set, uint64_t number, const std::stop_token& stop) {
-  const auto is_over = [&] { return search_ != number; };
+  const auto is_over = [&]() REQUIRES(mutex_) { return search_ != number; };
   const ViewPoller poller(set, options_, paths_, [&](size_t index, const Result<ViewPoller::Answer>& answer) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!is_over()) note(index, answer);
   });
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (poller.has_all_threads()) changed_.wait(lock, stop, is_over);
   else changed_.wait_for(lock, stop, std::chrono::milliseconds(kViewPollLastMs), is_over);
 }
@@ -157,7 +158,7 @@ void Locator::note_broken_path() {
   if (boottime_ms() < warns_at_ms_) return;
   for (size_t index = 0; index < address_.replicas.size(); ++index) {
     const Id& replica = address_.replicas[index].id;
-    const auto names_it = [&](const auto& each) {
+    const auto names_it = [&](const auto& each) REQUIRES(mutex_) {
       return each.second.error.code == wire::kNotPrimary && each.second.term == term_ &&
              is_same_replica(each.second.primary, replica);
     };

@@ -3,10 +3,10 @@
 #include <condition_variable>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <stop_token>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/client/connection.h"
 #include "brick/client/path_probe.h"
 #include "brick/client/view_poller.h"
@@ -55,29 +55,29 @@ class Locator {
 
   void watch(const std::stop_token& stop);
   void search(const BrickAddress& set, uint64_t number, const std::stop_token& stop);
-  // REQUIRES, these four: mutex_ is held.
-  void start_watch();
-  void note(size_t index, const Result<ViewPoller::Answer>& answer);
-  Error why_not_found() const;
-  void note_broken_path();
+  void start_watch() REQUIRES(mutex_);
+  void note(size_t index, const Result<ViewPoller::Answer>& answer) REQUIRES(mutex_);
+  Error why_not_found() const REQUIRES(mutex_);
+  void note_broken_path() REQUIRES(mutex_);
 
   const ClientOptions& options_;
-  mutable std::mutex mutex_;  // guards all below
+  mutable Mutex<LockLevel::kUnordered> mutex_;
   std::condition_variable_any changed_;
-  BrickAddress address_;
-  BrickAddress endpoint_;      // the plain brick, or the primary that was found last
-  Id endpoint_replica_;        // its id in the map; none for a plain brick
-  bool is_deposed_ = false;    // endpoint_ is not of term_
-  bool is_confirmed_ = false;  // endpoint_ has said that it serves, and find_primary() has not returned that yet
-  uint64_t term_ = 0;          // the newest in heard_
-  std::stop_source cut_;       // of the connections of term_
-  std::map<Id, Heard> heard_;  // by the id in the map
-  uint64_t map_version_ = 0;
-  int64_t trusted_until_ms_ = INT64_MAX;
-  int64_t warns_at_ms_ = 0;  // of a primary that only others reach
-  uint64_t search_ = 0;      // a search ends when this changes
+  BrickAddress address_ GUARDED_BY(mutex_);
+  BrickAddress endpoint_ GUARDED_BY(mutex_);    // the plain brick, or the primary that was found last
+  Id endpoint_replica_ GUARDED_BY(mutex_);      // its id in the map; none for a plain brick
+  bool is_deposed_ GUARDED_BY(mutex_) = false;  // endpoint_ is not of term_
+  // True if endpoint_ has said that it serves, and find_primary() has not returned that yet.
+  bool is_confirmed_ GUARDED_BY(mutex_) = false;
+  uint64_t term_ GUARDED_BY(mutex_) = 0;          // the newest in heard_
+  std::stop_source cut_ GUARDED_BY(mutex_);       // of the connections of term_
+  std::map<Id, Heard> heard_ GUARDED_BY(mutex_);  // by the id in the map
+  uint64_t map_version_ GUARDED_BY(mutex_) = 0;
+  int64_t trusted_until_ms_ GUARDED_BY(mutex_) = INT64_MAX;
+  int64_t warns_at_ms_ GUARDED_BY(mutex_) = 0;  // of a primary that only others reach
+  uint64_t search_ GUARDED_BY(mutex_) = 0;      // a search ends when this changes
   PathProbe paths_;
-  std::jthread watch_;  // last: it uses the others
+  std::jthread watch_ GUARDED_BY(mutex_);  // last: it uses the others
 };
 
 }  // namespace voldfs::client

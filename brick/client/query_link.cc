@@ -24,7 +24,7 @@ bool QueryLink::leads_to(const BrickAddress& address) const {
 }
 
 std::unique_ptr<Connection> QueryLink::take_idle() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (idle_.empty()) return nullptr;
   auto connection = std::move(idle_.back());
   idle_.pop_back();
@@ -33,7 +33,7 @@ std::unique_ptr<Connection> QueryLink::take_idle() {
 
 Result<wire::Reply> QueryLink::ask_over(std::unique_ptr<Connection> connection, const wire::Request& request) {
   auto reply = connection->ask_within(wire::Request(request), options_.connect_timeout_ms);  // writes to the header
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!reply) idle_.clear();
   else if (idle_.size() < options_.connections_max) idle_.push_back(std::move(connection));
   return reply;

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
 
@@ -24,8 +24,9 @@ class QueryLink {
 
   const BrickAddress address_;
   const ClientOptions options_;
-  std::mutex mutex_;
-  std::vector<std::unique_ptr<Connection>> idle_;  // guarded by mutex_
+  // It is held while idle connections are closed, but never during a request.
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::vector<std::unique_ptr<Connection>> idle_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::client

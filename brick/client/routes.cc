@@ -63,7 +63,7 @@ class Dialings {
 }  // namespace
 
 void Routes::set_nodes(const std::map<std::string, std::string>& names) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::erase_if(routes_, [&](const auto& each) { return !names.contains(each.first); });
   for (const auto& [host, node] : names) {
     Route& route = routes_[host];
@@ -81,7 +81,7 @@ std::vector<std::string> Routes::names_of(const std::string& node, bool is_only_
 }
 
 Routes::Route Routes::route_of(const std::string& host) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = routes_.find(host);
   return found == routes_.end() ? Route() : found->second;
 }
@@ -127,7 +127,7 @@ Result<void> Routes::race(const std::string& host, const std::string& proven, ui
 }
 
 void Routes::begin_lookup(const std::string& host) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = routes_.find(host);
   if (found == routes_.end() || found->second.is_resolving || boottime_ms() < found->second.next_lookup_ms) return;
   std::jthread thread = start_background_thread([self = shared_from_this(), host] { self->look_up(host); });
@@ -141,14 +141,14 @@ void Routes::look_up(const std::string& host) {
   std::vector<std::string> addresses;
   for (const std::string& name : names) {
     const auto resolved = resolve_all(name).value_or(std::vector<std::string>());
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     // Another server may have a replica of the same brick at the same port.
     for (const std::string& address : resolved)
       if (address == host || !routes_.contains(address)) addresses.push_back(address);
     // At once, because the next name may hang.
     if (routes_.contains(host) && !addresses.empty()) routes_[host].addresses = addresses;
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!routes_.contains(host)) return;
   Route& route = routes_[host];
   if (route.proven != host && std::ranges::count(route.addresses, route.proven) == 0) route.proven.clear();
@@ -157,7 +157,7 @@ void Routes::look_up(const std::string& host) {
 }
 
 void Routes::note_answer(const std::string& host, const std::string& address) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = routes_.find(host);
   if (found == routes_.end() || found->second.proven == host) return;
   if (std::exchange(found->second.proven, address) != address && address != host)
@@ -165,7 +165,7 @@ void Routes::note_answer(const std::string& host, const std::string& address) {
 }
 
 void Routes::note_failure(const std::string& host) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = routes_.find(host);
   if (found == routes_.end() || std::exchange(found->second.has_warned, true)) return;
   spdlog::warn("server_not_reached address_in_map={} names={} their_addresses={}", host,

@@ -4,10 +4,10 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 
@@ -56,8 +56,8 @@ class Routes : public std::enable_shared_from_this<Routes> {
   void note_failure(const std::string& host);
 
   const std::vector<std::string> named_servers_;
-  mutable std::mutex mutex_;
-  std::map<std::string, Route> routes_;  // guarded by mutex_; by host
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::map<std::string, Route> routes_ GUARDED_BY(mutex_);  // by host
 };
 
 }  // namespace voldfs::client

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>
-#include <mutex>
 
+#include "brick/base/mutex.h"
 #include "brick/base/clock.h"
 #include "brick/client/background_thread.h"
 #include "brick/client/connection.h"
@@ -25,8 +25,8 @@ Result<ViewPoller::Answer> ask_for_view(Connection& connection, bool loses_frame
 }
 
 void sleep_unless_stopped(int64_t milliseconds, const std::stop_token& stop) {
-  std::mutex mutex;
-  std::unique_lock lock(mutex);
+  Mutex<LockLevel::kUnordered> mutex;
+  MutexLock lock(mutex);
   std::condition_variable_any().wait_for(lock, stop, std::chrono::milliseconds(milliseconds), [] { return false; });
 }
 

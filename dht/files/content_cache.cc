@@ -21,7 +21,7 @@ ContentCache::ContentCache(Rpc& rpc, const Grants& grants)
                }) {}
 
 bool ContentCache::has_room() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return bytes_ < kBytesMax;
 }
 
@@ -29,13 +29,13 @@ void ContentCache::keep(const OpenFile& file, std::vector<std::byte> content, bo
   auto kept = std::make_shared<Content>();
   kept->open = file.id(), kept->attr = file.attr_at_open(), kept->grant = file.grant_at_open();
   kept->bytes = std::move(content), kept->is_scanned = is_scanned;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   bytes_ += kept->bytes.size();
   if (const auto older = std::exchange(contents_[file.node()->id()], std::move(kept))) bytes_ -= older->bytes.size();
 }
 
 void ContentCache::drop(const OpenFile& file) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = contents_.find(file.node()->id());
   if (found == contents_.end() || found->second->open != file.id()) return;
   bytes_ -= found->second->bytes.size();
@@ -43,7 +43,7 @@ void ContentCache::drop(const OpenFile& file) {
 }
 
 std::shared_ptr<ContentCache::Content> ContentCache::find_valid(const Node& node) const {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto found = contents_.find(node.id());
   if (found == contents_.end()) return nullptr;
   auto content = found->second;
@@ -61,7 +61,7 @@ std::optional<size_t> ContentCache::read(const OpenFile& file, uint64_t offset, 
   if ((file.flags() & O_NOATIME) || content->was_read.exchange(true)) return size;
   const OpenFile::Address at = file.address();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     unreported_[at.object.id] = {
         at.brick, {at.object, content->attr.ctime, content->attr.ctime_ns, 0}, file.node(), content->is_scanned};
   }
@@ -80,7 +80,7 @@ std::optional<Entry> ContentCache::attr(const NodePtr& node) const {
 }
 
 std::optional<ContentCache::Read> ContentCache::find_read(const Id& file) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = unreported_.find(file);
   return found != unreported_.end() ? std::optional(found->second) : std::nullopt;
 }
@@ -134,7 +134,7 @@ void ContentCache::send_report(SubvolumeId brick, wire::Request request, std::sp
   for (const Id& file : files)
     if (const auto read = find_read(file))
       if (const NodePtr node = read->node.lock()) node->state().forget_attr();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Id& file : files) unreported_.erase(file);
 }
 

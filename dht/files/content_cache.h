@@ -1,11 +1,11 @@
 #pragma once
 
-#include <mutex>
 #include <optional>
 #include <span>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "dht/files/open_file.h"
 #include "dht/util/told_later.h"
 
@@ -59,10 +59,10 @@ class ContentCache {
 
   Rpc& rpc_;
   const Grants& grants_;
-  mutable std::mutex mutex_;  // guards the next three
-  std::unordered_map<Id, std::shared_ptr<Content>> contents_;
-  size_t bytes_ = 0;
-  std::unordered_map<Id, Read> unreported_;
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<Id, std::shared_ptr<Content>> contents_ GUARDED_BY(mutex_);
+  size_t bytes_ GUARDED_BY(mutex_) = 0;
+  std::unordered_map<Id, Read> unreported_ GUARDED_BY(mutex_);
   ToldLater<Id> reports_;
 };
 

@@ -60,7 +60,7 @@ bool LocalReads::Permit::covers(const OpenFile& file, const OwnWrites::Range& re
 }
 
 std::optional<LocalReads::Permit> LocalReads::find_permit(const OpenFile& file, const OwnWrites::Range& read) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Reader& reader = readers_[file.id()];
   if (reader.permit.copy && reader.permit.covers(file, read)) return reader.permit;
   const bool is_worth_it = ++reader.remote_reads >= kGrantWorthyReads || read.end - read.begin >= kGrantWorthyBytes;
@@ -93,7 +93,7 @@ LocalReads::Copy LocalReads::secondary_here(SubvolumeId brick) {
   if (entry == nullptr || entry->replicas.empty() || subvolume == nullptr) return nullptr;
   const std::string primary = subvolume->primary();
 
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (std::exchange(map_version_, map->version) != map->version) copies_.clear();
   const auto [known, is_new] = copies_.try_emplace(brick);
   Copies& copies = known->second;
@@ -107,13 +107,13 @@ LocalReads::Copy LocalReads::secondary_here(SubvolumeId brick) {
 }
 
 void LocalReads::update(const OpenFile& file, Permit permit) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto found = readers_.find(file.id()); found != readers_.end())
     found->second = {std::move(permit), 0, boottime_ms() + kGrantRestMs};
 }
 
 void LocalReads::drop(const OpenFile& file) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   readers_.erase(file.id());
 }
 

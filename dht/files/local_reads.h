@@ -3,12 +3,12 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "brick/wire/read_grant.h"
 #include "dht/files/open_file.h"
 
@@ -62,10 +62,10 @@ class LocalReads {
   Rpc& rpc_;
   const Grants& grants_;
 
-  std::mutex mutex_;                              // guards all below
-  std::unordered_map<uint64_t, Reader> readers_;  // by OpenFile::id()
-  std::map<SubvolumeId, Copies> copies_;          // by the map of this version:
-  uint64_t map_version_ = 0;
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<uint64_t, Reader> readers_ GUARDED_BY(mutex_);  // by OpenFile::id()
+  std::map<SubvolumeId, Copies> copies_ GUARDED_BY(mutex_);          // by the map of this version:
+  uint64_t map_version_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::dht

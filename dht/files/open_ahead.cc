@@ -15,7 +15,7 @@ constexpr std::chrono::milliseconds kOpenAheadPatience{200};
 }  // namespace
 
 size_t OpenAhead::size() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return opens_.size() + queued_;
 }
 
@@ -43,7 +43,7 @@ void OpenAhead::fetch(const NodePtr& dir, const std::string& name, uint32_t flag
   if (!found || !found->node->is_file() || found->lost || found->node->state().is_open()) return;
   const NodePtr& node = found->node;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!opens_.try_emplace(node->id(), Open{node, flags, opener, boottime_ms()}).second) return;
     schedule_sweep();
   }
@@ -55,7 +55,7 @@ void OpenAhead::fetch(const NodePtr& dir, const std::string& name, uint32_t flag
     if (const Grant grant = attr_grant_of(*reply, entry->attr); grant.may_be_kept)
       node->state().note_attr({entry->attr, grant});
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     Open& open = opens_.at(node->id());  // only one that is answered is taken out
     open.is_answered = true;
     if (reply) open.reply = std::move(*reply);
@@ -64,8 +64,8 @@ void OpenAhead::fetch(const NodePtr& dir, const std::string& name, uint32_t flag
 }
 
 std::optional<wire::Reply> OpenAhead::take(const NodePtr& node, uint32_t flags, const Caller& caller) {
-  std::unique_lock lock(mutex_);
-  const auto is_at_rest = [&] {
+  MutexLock lock(mutex_);
+  const auto is_at_rest = [&]() REQUIRES(mutex_) {
     const auto found = opens_.find(node->id());
     return found == opens_.end() || found->second.is_answered;
   };
@@ -90,7 +90,7 @@ std::optional<wire::Reply> OpenAhead::take(const NodePtr& node, uint32_t flags, 
 void OpenAhead::release_begun_before(int64_t time_ms) {
   std::vector<Open> unused;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (auto at = opens_.begin(); at != opens_.end();) {
       const auto each = at++;
       if (each->second.is_answered && each->second.begun_ms < time_ms)
@@ -107,7 +107,7 @@ void OpenAhead::schedule_sweep() {
   if (std::exchange(is_sweeping_, true)) return timer_.see_to_thread();
   timer_.run(std::chrono::milliseconds(kUnusedMs), [this] {
     release_begun_before(boottime_ms() - kUnusedMs);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_sweeping_ = false;
     if (!opens_.empty()) schedule_sweep();
   });

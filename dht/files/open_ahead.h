@@ -1,13 +1,12 @@
 #pragma once
 
-#include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/task_pool.h"
 #include "dht/names/namespace.h"
 #include "dht/prefetch/scans.h"
@@ -45,15 +44,15 @@ class OpenAhead {
 
   void fetch(const NodePtr& dir, const std::string& name, uint32_t flags, const Caller& opener);
   void release_begun_before(int64_t time_ms);
-  void schedule_sweep();  // REQUIRES: mutex_
+  void schedule_sweep() REQUIRES(mutex_);
 
   const Namespace& ns_;
   Scans scans_;
   std::atomic<size_t> queued_ = 0;  // tasks of pool_
-  mutable std::mutex mutex_;        // guards the next two
-  std::unordered_map<Id, Open> opens_;
-  bool is_sweeping_ = false;
-  std::condition_variable answered_;
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<Id, Open> opens_ GUARDED_BY(mutex_);
+  bool is_sweeping_ GUARDED_BY(mutex_) = false;
+  ConditionVariable answered_;
   TaskPool pool_{kThreadsPerBrick};
   TaskPool timer_;
 };

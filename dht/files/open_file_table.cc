@@ -13,7 +13,7 @@ OpenFilePtr OpenFileTable::add(const NodePtr& node, wire::Reply& reply, const wi
                                const Caller& opener) {
   auto file = std::make_shared<OpenFile>(*this, rpc_, node, reply.asked_brick, entry, attr_grant_of(reply, entry.attr),
                                          flags, opener, std::move(reply.descriptor));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   files_[file.get()] = file;
   return file;
 }
@@ -25,14 +25,14 @@ void OpenFileTable::release(const OpenFilePtr& file) {
 }
 
 void OpenFileTable::remove(const OpenFile& file) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   files_.erase(&file);
 }
 
 // They may end with the result, so outside of the lock.
 std::vector<OpenFilePtr> OpenFileTable::all_files() {
   std::vector<OpenFilePtr> files;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   files.reserve(files_.size());
   for (const auto& [key, weak] : files_)
     if (OpenFilePtr file = weak.lock()) files.push_back(std::move(file));
@@ -71,7 +71,7 @@ Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const 
     const auto copy = file.open_copy(brick, handle);
     if (!copy) return fail(copy.error());
     if (!locks_.reclaim_at(file, *copy, unless_down({}))) return fail(EHOSTDOWN);
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     if (file.is_closed()) {  // its release has gone to the original
       lock.unlock();
       releases_.add(copy->brick, copy->open);
@@ -84,7 +84,7 @@ Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const 
 }
 
 Result<void> OpenFileTable::follow_all(const Id& id, SubvolumeId brick, const wire::Handle& handle) {
-  const std::lock_guard following(following_);
+  const MutexLock following(following_);
   for (const OpenFilePtr& file : all_files()) {
     if (file->node()->id() != id || file->brick() == brick || file->is_closed()) continue;
     const OpenFile::Address original = file->address();
@@ -110,13 +110,13 @@ Result<void> OpenFileTable::follow(const wire::Link& copy, const Caller& caller)
 }
 
 void OpenFileTable::follow_later(const wire::Link& copy) {
-  if (const std::lock_guard lock(mutex_); !to_follow_.insert(copy.object).second) return later_.see_to_thread();
+  if (const MutexLock lock(mutex_); !to_follow_.insert(copy.object).second) return later_.see_to_thread();
   later_.run({}, [this, copy] {
     Caller quick;
     quick.only_if_up = true;
     if (const auto followed = follow(copy, quick); !followed)
       spdlog::debug("move_not_followed file={} error={}", copy.object.hex(), followed.error().code);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     to_follow_.erase(copy.object);
   });
 }

@@ -1,12 +1,12 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 #include <unordered_set>
 #include <functional>
 #include <atomic>
 
+#include "brick/base/mutex.h"
 #include "brick/base/task_pool.h"
 #include "dht/files/lock_waits.h"
 #include "dht/files/open_file.h"
@@ -15,7 +15,7 @@
 namespace voldfs::dht {
 
 // The opens of a mount. A brick loses them and their locks when it restarts, and gets them back from here. Any thread;
-// mutex_ is a leaf.
+// mutex_ comes before the locks of Node and TaskPool.
 class OpenFileTable {
  public:
   // Updates a node's location by its name.
@@ -54,12 +54,12 @@ class OpenFileTable {
   LockWaits& locks_;
   const Relocate relocate_;
 
-  std::mutex following_;                // held across the requests of follow(); before mutex_
-  std::atomic<uint64_t> reclaims_ = 0;  // calls of reclaim()
-  std::mutex mutex_;
-  std::unordered_map<const OpenFile*, std::weak_ptr<OpenFile>> files_;  // guarded by mutex_
-  std::unordered_set<Id> to_follow_;  // guarded by mutex_; what follow_later() has queued
-  TaskPool later_;                    // last: its thread uses all of the above
+  Mutex<LockLevel::kUnordered> following_;  // held across the requests of follow(); before mutex_
+  std::atomic<uint64_t> reclaims_ = 0;      // calls of reclaim()
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<const OpenFile*, std::weak_ptr<OpenFile>> files_ GUARDED_BY(mutex_);
+  std::unordered_set<Id> to_follow_ GUARDED_BY(mutex_);  // what follow_later() has queued
+  TaskPool later_;                                       // last: its thread uses all of the above
 };
 
 }  // namespace voldfs::dht

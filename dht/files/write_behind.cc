@@ -27,14 +27,14 @@ void WriteBehind::stamp(std::atomic<uint64_t>& time) {
 }
 
 WriteBehind::BufferPtr WriteBehind::find(const Id& file) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = buffers_.find(file);
   return found != buffers_.end() ? found->second : nullptr;
 }
 
 std::vector<WriteBehind::BufferPtr> WriteBehind::all() const {
   std::vector<BufferPtr> buffers;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   buffers.reserve(buffers_.size());
   for (const auto& [file, buffer] : buffers_) buffers.push_back(buffer);
   return buffers;
@@ -44,7 +44,7 @@ std::vector<WriteBehind::BufferPtr> WriteBehind::all() const {
 void WriteBehind::adopt(const BufferPtr& buffer, uint64_t since, uint32_t own_bypasses) {
   const Id& file = buffer->file()->node()->id();
   const Activity& activity = activities_.at(slot_of(file));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (is_draining_ || activity.bypasses != own_bypasses || activity.bypassed > since) return;
   buffers_.try_emplace(file, buffer);
   schedule_tick();
@@ -52,7 +52,7 @@ void WriteBehind::adopt(const BufferPtr& buffer, uint64_t since, uint32_t own_by
 
 // REQUIRES: it is empty, and gathers no more.
 void WriteBehind::forget(const BufferPtr& buffer) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = buffers_.find(buffer->file()->node()->id());
   if (found != buffers_.end() && found->second == buffer) buffers_.erase(found);
 }
@@ -147,7 +147,7 @@ void WriteBehind::release(const OpenFilePtr& file, std::function<void()> done) {
 bool WriteBehind::drain_all(int64_t wait_ms) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(wait_ms);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_draining_ = true;
   }
   std::vector<std::future<void>> drains;
@@ -180,7 +180,7 @@ void WriteBehind::schedule_tick() {
 void WriteBehind::tick() {
   for (const BufferPtr& buffer : all())
     if (!buffer->tick()) forget(buffer);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_ticking_ = false;
   if (!buffers_.empty()) schedule_tick();
 }

@@ -4,12 +4,12 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string_view>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "dht/files/write_buffer.h"
 
 namespace voldfs::dht {
@@ -97,15 +97,15 @@ class WriteBehind final : public CacheListener {
   Result<void> finish(const BufferPtr& buffer, const Caller& caller);
   void forget(const BufferPtr& buffer);
   void tick();
-  void schedule_tick();  // REQUIRES: mutex_
+  void schedule_tick() REQUIRES(mutex_);
 
   const std::optional<bool> mount_option_;
   WriteContext context_;
   std::atomic<uint64_t> clock_ = 0;
   std::array<Activity, kActivities> activities_;
-  mutable std::mutex mutex_;  // guards the next three
-  std::unordered_map<Id, BufferPtr> buffers_;
-  bool is_ticking_ = false, is_draining_ = false;
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<Id, BufferPtr> buffers_ GUARDED_BY(mutex_);
+  bool is_ticking_ GUARDED_BY(mutex_) = false, is_draining_ GUARDED_BY(mutex_) = false;
   TaskPool timer_;
 };
 

@@ -84,8 +84,8 @@ void WriteBuffer::drop_spares() {
 std::optional<Result<wire::WriteReply>> WriteBuffer::write(uint64_t offset, std::span<const std::byte> data,
                                                            bool appends, const Caller& caller) {
   if (data.empty() || data.size() > wire::kDataMax) return std::nullopt;
-  Lock lock(mutex_);
-  if (auto room = await(lock, caller, [this] { return queue_.size() < kQueuedBatchesMax; }); !room)
+  MutexLock lock(mutex_);
+  if (auto room = await(lock, caller, [this]() REQUIRES(mutex_) { return queue_.size() < kQueuedBatchesMax; }); !room)
     return fail(room.error());
   if (appends) offset = attr_.size;
   // A write may take set-id bits away, which depends on who writes.
@@ -108,7 +108,7 @@ std::optional<Result<wire::WriteReply>> WriteBuffer::write(uint64_t offset, std:
 std::optional<wire::Attr> WriteBuffer::set_attributes(const wire::Attr& attr, uint32_t valid) {
   valid &= ~(wire::kSetCtime | wire::kKillPrivileges);  // the brick sets the one itself, and there are no privileges
   if (!is_new_ || valid == 0 || (valid & ~wire::kSetWithData)) return std::nullopt;
-  const Lock lock(mutex_);
+  const MutexLock lock(mutex_);
   const uint32_t modes = attr_.mode | (valid & wire::kSetMode ? attr.mode : 0);
   if (!may_gather() || queue_.size() >= kQueuedBatchesMax || (modes & (S_ISUID | S_ISGID))) return std::nullopt;
   Queued* const open = open_batch();
@@ -120,12 +120,12 @@ std::optional<wire::Attr> WriteBuffer::set_attributes(const wire::Attr& attr, ui
 }
 
 void WriteBuffer::stop_gathering() {
-  const Lock lock(mutex_);
+  const MutexLock lock(mutex_);
   gathers_ = false;
 }
 
 bool WriteBuffer::is_empty() const {
-  const Lock lock(mutex_);
+  const MutexLock lock(mutex_);
   return queue_.empty();
 }
 
@@ -203,7 +203,7 @@ std::optional<wire::Reply> WriteBuffer::send(Queue::iterator queued, bool only_i
   if (!sent && !is_put_off) report_loss(sent.error());
   context_.written(file_->node()->id());
 
-  Lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (reply && (reply->header.flags & wire::kReplyFlagWriteGrant)) confirmed_ms_ = boottime_ms();
   else gathers_ = false;
   if (is_put_off) queued->stage = Stage::kSealed;
@@ -218,7 +218,8 @@ std::optional<wire::Reply> WriteBuffer::send(Queue::iterator queued, bool only_i
   return std::move(*reply);
 }
 
-Result<void> WriteBuffer::await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done) {
+Result<void> WriteBuffer::await(NativeLock<LockLevel::kUnordered>& lock, const Caller& caller,
+                                const std::function<bool()>& is_done) {
   while (!progress_.wait_for(lock, std::chrono::milliseconds(client::kInterruptMs), is_done)) {
     context_.senders.see_to_thread();
     if (context_.topology.is_up(grant_.brick)) continue;
@@ -232,7 +233,7 @@ Result<void> WriteBuffer::await(Lock& lock, const Caller& caller, const std::fun
 }
 
 Result<void> WriteBuffer::flush(const Caller& caller) {
-  Lock lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t last = last_number_;
   seal();
   if (const auto next = claim_next(); next != queue_.end()) {  // by this thread, which saves two wake-ups
@@ -240,7 +241,7 @@ Result<void> WriteBuffer::flush(const Caller& caller) {
     send(next, true);
     lock.lock();
   }
-  return await(lock, caller, [&] { return queue_.empty() || queue_.front().number > last; });
+  return await(lock, caller, [&]() REQUIRES(mutex_) { return queue_.empty() || queue_.front().number > last; });
 }
 
 // Reads and recalls wait for a batch. So it carries no sync of earlier writes, which could take long.
@@ -248,7 +249,7 @@ std::optional<Result<void>> WriteBuffer::send_with_sync(bool data_only) {
   Durability& durability = file_->durability();
   const uint64_t begun = durability.begin_sync() + 1;  // the batch is one more write
   if (!durability.is_clean() || file_->sync_failed() || file_->lock_lost()) return std::nullopt;
-  Lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (queue_.size() != 1) return std::nullopt;
   seal();
   const auto only = claim_next();
@@ -269,7 +270,7 @@ std::optional<Result<void>> WriteBuffer::send_with_sync(bool data_only) {
 }
 
 void WriteBuffer::drain(std::function<void()> done) {
-  Lock lock(mutex_);
+  MutexLock lock(mutex_);
   gathers_ = false;
   if (queue_.empty()) {
     lock.unlock();
@@ -281,7 +282,7 @@ void WriteBuffer::drain(std::function<void()> done) {
 }
 
 bool WriteBuffer::tick() {
-  const Lock lock(mutex_);
+  const MutexLock lock(mutex_);
   if (queue_.empty()) {
     drop_spares();
     return may_gather();

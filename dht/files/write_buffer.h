@@ -1,14 +1,13 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/task_pool.h"
 #include "dht/files/open_file.h"
 #include "dht/files/write_batch.h"
@@ -71,18 +70,17 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
     uint32_t thread = 0;  // the application's that has written last
   };
   using Queue = std::list<Queued>;
-  using Lock = std::unique_lock<std::mutex>;
 
-  // These REQUIRE mutex_.
-  bool may_gather();
-  bool charge(size_t bytes);
-  Queued* open_batch();
-  void seal();
-  Queue::iterator claim_next();
-  void send_in_background();
-  void discard(Queue::iterator queued);
-  void drop_spares();
-  Result<void> await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done);
+  bool may_gather() REQUIRES(mutex_);
+  bool charge(size_t bytes) REQUIRES(mutex_);
+  Queued* open_batch() REQUIRES(mutex_);
+  void seal() REQUIRES(mutex_);
+  Queue::iterator claim_next() REQUIRES(mutex_);
+  void send_in_background() REQUIRES(mutex_);
+  void discard(Queue::iterator queued) REQUIRES(mutex_);
+  void drop_spares() REQUIRES(mutex_);
+  Result<void> await(NativeLock<LockLevel::kUnordered>& lock, const Caller& caller,
+                     const std::function<bool()>& is_done) REQUIRES(mutex_);
 
   // `hints`: wire::kRequestHints. No reply: the batch is lost, has gone in pieces, or waits for its brick.
   std::optional<wire::Reply> send(Queue::iterator queued, bool only_if_up, uint16_t hints = 0);
@@ -98,16 +96,17 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
   std::atomic<bool> is_lost_ = false;  // nothing is sent any more
   std::atomic<int> refusal_ = 0;       // ENOSPC or EDQUOT, once a write is lost by that
 
-  mutable std::mutex mutex_;  // guards all below
-  std::condition_variable progress_;
-  bool gathers_ = true;
-  int64_t confirmed_ms_;  // when the brick last said that it has room
-  wire::Attr attr_;       // as they will be
-  Queue queue_;           // oldest first; only the last one can be open
-  uint64_t last_number_ = 0;
-  std::vector<std::vector<std::byte>> spares_;  // the storage of large batches, which is costly to get anew
-  size_t charged_bytes_ = 0;
-  std::vector<std::function<void()>> when_empty_;
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable progress_;
+  bool gathers_ GUARDED_BY(mutex_) = true;
+  int64_t confirmed_ms_ GUARDED_BY(mutex_);  // when the brick last said that it has room
+  wire::Attr attr_ GUARDED_BY(mutex_);       // as they will be
+  Queue queue_ GUARDED_BY(mutex_);           // oldest first; only the last one can be open
+  uint64_t last_number_ GUARDED_BY(mutex_) = 0;
+  // The storage of large batches is kept for reuse, because it is costly to allocate.
+  std::vector<std::vector<std::byte>> spares_ GUARDED_BY(mutex_);
+  size_t charged_bytes_ GUARDED_BY(mutex_) = 0;
+  std::vector<std::function<void()>> when_empty_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::dht

@@ -29,7 +29,7 @@ ListAhead::Level* ListAhead::find(const NodePtr& dir) {
 void ListAhead::listed(const NodePtr& dir, std::vector<std::string> names) {
   if (names.empty() || !has_remote_brick(ns_.topology, dir)) return;
   const NodePtr parent = dir->name().parent;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Level* level = find(dir);
   if (level == nullptr) {
     const Level* const above = find(parent);
@@ -43,7 +43,7 @@ void ListAhead::listed(const NodePtr& dir, std::vector<std::string> names) {
 
 void ListAhead::entered(const Node& dir) {
   const Node::Name name = dir.name();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Level* const level = find(name.parent);
   levels_.remove_if([&](const Level& each) { return &each != level && (each.dir == dir.id() || each.rest.empty()); });
   if (level == nullptr) return;

@@ -4,10 +4,10 @@
 #include <deque>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/task_pool.h"
 #include "dht/names/namespace.h"
 
@@ -49,15 +49,15 @@ class ListAhead {
     std::deque<Subdirectory> rest{};  // behind the one that was entered last
   };
 
-  Level* find(const NodePtr& dir);  // and makes it the first; REQUIRES: mutex_
+  Level* find(const NodePtr& dir) REQUIRES(mutex_);  // Also moves the level to the front.
   void fetch(const NodePtr& parent, Subdirectory& next);
   // Runs the task in the background, unless the walk has passed the subdirectory by then.
   void run(SubvolumeId brick, std::weak_ptr<NodePtr> fetched, std::function<void(NodePtr&)> task);
 
   const Namespace& ns_;
   std::atomic<size_t> tasks_ = 0;
-  std::mutex mutex_;
-  std::list<Level> levels_;  // guarded by mutex_; the one used last comes first
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::list<Level> levels_ GUARDED_BY(mutex_);  // the one used last comes first
   TaskPool pool_{kThreadsPerBrick};
 };
 

@@ -9,7 +9,7 @@
 namespace voldfs::dht {
 
 std::vector<Secret> SecretFile::candidates(const Id& brick) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<Secret> secrets;
   const auto add = [&secrets](const Secret& secret) {
     if (!secret.empty() && std::ranges::find(secrets, secret) == secrets.end()) secrets.push_back(secret);
@@ -22,14 +22,14 @@ std::vector<Secret> SecretFile::candidates(const Id& brick) const {
 
 void SecretFile::refresh() {
   const auto found = read_secret(path_);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!found && found.error() != problem_) spdlog::warn("secret_unreadable reason=\"{}\"", found.error());
   problem_ = found ? "" : found.error();
   if (found) in_file_ = *found;
 }
 
 void SecretFile::confirm(const Id& brick, const Secret& secret) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (secret == in_file_ && secret != in_use_) {
     in_use_ = secret;
     spdlog::info("secret_replaced file={} secret_id={}", path_, secret_id(secret));

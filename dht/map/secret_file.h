@@ -1,11 +1,11 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/client/secret_source.h"
 
 namespace voldfs::dht {
@@ -23,11 +23,12 @@ class SecretFile final : public client::SecretSource {
 
  private:
   const std::string path_;
-  mutable std::mutex mutex_;       // a leaf; guards the rest
-  Secret in_use_;                  // the newest that any brick has confirmed
-  std::map<Id, Secret> by_brick_;  // a brick may hear of a rotation late
-  Secret in_file_;                 // as last read; empty: not known
-  std::string problem_;            // the last one that was logged
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  Secret in_use_ GUARDED_BY(mutex_);                  // the newest that any brick has confirmed
+  std::map<Id, Secret> by_brick_ GUARDED_BY(mutex_);  // a brick may hear of a rotation late
+  Secret in_file_ GUARDED_BY(mutex_);                 // as last read; empty: not known
+  std::string problem_ GUARDED_BY(mutex_);            // the last one that was logged
 };
 
 }  // namespace voldfs::dht

@@ -48,7 +48,7 @@ Scans::Directory* Scans::find(const Id& dir) {
 
 void Scans::listed(const Id& dir, bool is_first_page, std::vector<File> files) {
   if (files.empty() && !is_first_page) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Directory* directory = find(dir);
   if (directory == nullptr) directory = &directories_.emplace_front(Directory{dir});
   if (is_first_page) {
@@ -65,7 +65,7 @@ void Scans::listed(const Id& dir, bool is_first_page, std::vector<File> files) {
 }
 
 std::vector<std::string> Scans::opened(const Id& dir, std::string_view name) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Directory* const directory = find(dir);
   if (directory == nullptr) return {};
   directory->sort_new_files();

@@ -3,12 +3,12 @@
 #include <array>
 #include <cstdint>
 #include <list>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/id.h"
 
 namespace voldfs::dht {
@@ -52,12 +52,12 @@ class Scans {
     void advance(Order order, uint32_t file, bool is_expected);
   };
 
-  Directory* find(const Id& dir);  // and makes it the first; REQUIRES: mutex_
+  Directory* find(const Id& dir) REQUIRES(mutex_);  // Also moves the directory to the front.
 
-  std::mutex mutex_;                  // guards all below
-  std::list<Directory> directories_;  // the one used last comes first
-  size_t files_ = 0;
-  Order usual_ = kOrders;  // of the last scan, which speaks for the next directory
+  Mutex<LockLevel::kLeaf> mutex_;
+  std::list<Directory> directories_ GUARDED_BY(mutex_);  // the one used last comes first
+  size_t files_ GUARDED_BY(mutex_) = 0;
+  Order usual_ GUARDED_BY(mutex_) = kOrders;  // of the last scan, which speaks for the next directory
 };
 
 }  // namespace voldfs::dht

@@ -16,17 +16,20 @@ UsageExchange::UsageExchange(Brick brick, client::ClientOptions options, uint32_
     : brick_(std::move(brick)), options_(std::move(options)), patience_(patience_ms) {}
 
 void UsageExchange::stop() {
+  std::vector<std::jthread> threads;  // They are joined on return, because they need mutex_ in order to finish.
   {
-    const std::scoped_lock locks(map_mutex_, mutex_);
+    const MutexLock following(map_mutex_);
+    const MutexLock lock(mutex_);
     stop_.request_stop();
+    threads.reserve(peers_.size());
+    for (auto& [ordinal, peer] : peers_) threads.push_back(std::move(peer.thread));
   }
   is_asked_.notify_all();
   is_answered_.notify_all();
-  for (auto& [ordinal, peer] : peers_) peer.thread = {};
 }
 
 std::shared_ptr<const VolumeMap> UsageExchange::follow_map() {
-  const std::lock_guard following(map_mutex_);
+  const MutexLock following(map_mutex_);
   if (stop_.stop_requested()) return nullptr;
   const uint64_t taken = brick_.maps_taken();
   if (std::exchange(maps_taken_, taken) == taken) return map_;
@@ -37,7 +40,7 @@ std::shared_ptr<const VolumeMap> UsageExchange::follow_map() {
     return map_;
   }
   map_ = map->quotas.enabled ? std::make_shared<const VolumeMap>(std::move(*map)) : nullptr;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   set_peers(map_.get());
   return map_;
 }
@@ -71,9 +74,10 @@ void UsageExchange::set_peers(const VolumeMap* map) {
 
 void UsageExchange::fetch_loop(uint16_t ordinal, Peer& peer) {
   ::pthread_setname_np(::pthread_self(), "quota_peer");
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   for (bool has_failed = false;;) {
-    is_asked_.wait(lock, [&] { return stop_.stop_requested() || (peer.link && peer.answered < asked_); });
+    is_asked_.wait(lock,
+                   [&]() REQUIRES(mutex_) { return stop_.stop_requested() || (peer.link && peer.answered < asked_); });
     if (stop_.stop_requested()) return;
     const uint64_t asked = asked_;
     const auto link = peer.link;
@@ -113,14 +117,15 @@ void UsageExchange::forget(Peer& peer) {
 
 void UsageExchange::refresh() {
   if (!follow_map()) return;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t asked = ++asked_;
   is_asked_.notify_all();
   const auto is_awaited = [asked](const auto& each) {
     return each.second.link && !each.second.is_silent && each.second.answered < asked;
   };
-  is_answered_.wait_for(lock, patience_,
-                        [&] { return stop_.stop_requested() || std::ranges::none_of(peers_, is_awaited); });
+  is_answered_.wait_for(lock, patience_, [&]() REQUIRES(mutex_) {
+    return stop_.stop_requested() || std::ranges::none_of(peers_, is_awaited);
+  });
   for (auto& each : peers_) {
     if (!is_awaited(each) || stop_.stop_requested()) continue;
     each.second.is_silent = true;
@@ -130,14 +135,14 @@ void UsageExchange::refresh() {
 }
 
 UsageExchange::Figure UsageExchange::figure(uint32_t number) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = sums_.find(number);
   return {found == sums_.end() ? wire::QuotaUsage() : found->second, rounds_, bricks_};
 }
 
 std::vector<wire::QuotaRow> UsageExchange::last_rows(uint16_t ordinal) const {
   std::vector<wire::QuotaRow> rows;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!peers_.contains(ordinal)) return rows;
   for (const auto& [number, usage] : peers_.at(ordinal).usage) rows.push_back({number, 0, usage});
   return rows;
@@ -145,7 +150,7 @@ std::vector<wire::QuotaRow> UsageExchange::last_rows(uint16_t ordinal) const {
 
 std::vector<uint16_t> UsageExchange::answering() const {
   std::vector<uint16_t> ordinals;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [ordinal, peer] : peers_)
     if (peer.link && !peer.is_silent) ordinals.push_back(ordinal);
   return ordinals;
@@ -153,7 +158,7 @@ std::vector<uint16_t> UsageExchange::answering() const {
 
 Result<wire::Reply> UsageExchange::ask(uint16_t ordinal, const wire::QuotaBody& body, std::span<const std::byte> data) {
   if (!follow_map()) return fail(ENOTCONN);
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   std::shared_ptr<client::QueryLink> link = ordinal == brick_.ordinal ? own_link_ : nullptr;
   const bool may_wait = body.query != wire::QuotaQuery::kCharge;  // names do not wait for the brick of their file
   if (const auto peer = peers_.find(ordinal); peer != peers_.end() && (may_wait || !peer->second.is_silent))

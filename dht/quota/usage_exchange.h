@@ -1,11 +1,11 @@
 #pragma once
 
-#include <condition_variable>
 #include <functional>
 #include <map>
 #include <thread>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "brick/client/query_link.h"
 #include "brick/wire/quota_peers.h"
 #include "dht/map/volume_map.h"
@@ -50,27 +50,28 @@ class UsageExchange final : public wire::QuotaPeers {
   };
 
   void fetch_loop(uint16_t ordinal, Peer& peer);
-  // These REQUIRE mutex_.
-  void set_peers(const VolumeMap* map);
-  Result<void> take_report(Peer& peer, const wire::Reply& reply);
-  void forget(Peer& peer);
+  void set_peers(const VolumeMap* map) REQUIRES(map_mutex_, mutex_);
+  Result<void> take_report(Peer& peer, const wire::Reply& reply) REQUIRES(mutex_);
+  void forget(Peer& peer) REQUIRES(mutex_);
 
   const Brick brick_;
   const client::ClientOptions options_;
   const std::chrono::milliseconds patience_;
   std::stop_source stop_;
 
-  std::mutex map_mutex_;  // guards the next two; taken before mutex_
-  uint64_t maps_taken_ = 0;
-  std::shared_ptr<const VolumeMap> map_;
+  // It is taken before mutex_, and is held across the callbacks of brick_.
+  Mutex<LockLevel::kUnordered> map_mutex_;
+  uint64_t maps_taken_ GUARDED_BY(map_mutex_) = 0;
+  std::shared_ptr<const VolumeMap> map_ GUARDED_BY(map_mutex_);
 
-  mutable std::mutex mutex_;  // guards all below
-  std::condition_variable is_asked_, is_answered_;
-  std::map<uint16_t, Peer> peers_;  // only grows
-  std::shared_ptr<client::QueryLink> own_link_;
-  std::unordered_map<uint32_t, wire::QuotaUsage> sums_;
-  uint64_t asked_ = 0, rounds_ = 0;
-  size_t bricks_ = 1;
+  // It is never held during a request.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable is_asked_, is_answered_;
+  std::map<uint16_t, Peer> peers_ GUARDED_BY(mutex_);  // only grows
+  std::shared_ptr<client::QueryLink> own_link_ GUARDED_BY(mutex_);
+  std::unordered_map<uint32_t, wire::QuotaUsage> sums_ GUARDED_BY(mutex_);
+  uint64_t asked_ GUARDED_BY(mutex_) = 0, rounds_ GUARDED_BY(mutex_) = 0;
+  size_t bricks_ GUARDED_BY(mutex_) = 1;
 };
 
 }  // namespace voldfs::dht

@@ -27,14 +27,14 @@ Mover::~Mover() {
 }
 
 void Mover::ask_to_stop() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   stop_ = true;
   changed_.notify_all();
 }
 
 bool Mover::sleep(std::chrono::milliseconds duration, uint64_t map_version) {
   const auto until = std::chrono::steady_clock::now() + duration;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stop_ && brick_.map_version() == map_version) {
     const auto now = std::chrono::steady_clock::now();
     if (now >= until) return true;

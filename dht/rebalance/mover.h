@@ -2,13 +2,12 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <functional>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/disk/pacer.h"
 #include "brick/client/brick_client.h"
 #include "dht/map/volume_map.h"
@@ -50,8 +49,9 @@ class Mover {
 
   const Brick brick_;
   const client::ClientOptions client_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
+  // It only keeps a wake-up from getting lost. brick_.map_version() is called while it is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable changed_;
   std::atomic<bool> stop_ = false;
   StopLimit stop_limit_;
   std::thread thread_;

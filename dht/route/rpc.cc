@@ -49,7 +49,7 @@ bool is_speculative(const wire::Request& request) {
 }  // namespace
 
 BeforeRequest& BeforeRequest::operator=(Hook hook) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_set_ = hook != nullptr;
   hook_ = std::make_shared<const Hook>(std::move(hook));
   return *this;
@@ -59,7 +59,7 @@ Result<void> BeforeRequest::operator()(SubvolumeId ordinal, const wire::Request&
   if (!is_set_.load(std::memory_order_relaxed)) return {};
   std::shared_ptr<const Hook> hook;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     hook = hook_;
   }
   return *hook ? (*hook)(ordinal, request) : Result<void>{};

@@ -3,11 +3,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <vector>
 #include <array>
 
+#include "brick/base/mutex.h"
 #include "dht/cache/coherence.h"
 #include "dht/subvolume/topology.h"
 
@@ -25,8 +25,9 @@ class BeforeRequest {
 
  private:
   std::atomic<bool> is_set_ = false;
-  mutable std::mutex mutex_;
-  std::shared_ptr<const Hook> hook_;  // guarded by mutex_
+  // It is released before the hook is called.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::shared_ptr<const Hook> hook_ GUARDED_BY(mutex_);
 };
 
 // One subvolume's answer among several.

@@ -1,6 +1,6 @@
-#include <mutex>
 #include <utility>
 
+#include "brick/base/mutex.h"
 #include "brick/base/host.h"
 #include "brick/client/connection.h"
 #include "dht/map/brick_address.h"
@@ -99,7 +99,7 @@ class BrickSubvolume final : public Subvolume {
   }
   bool close() override {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       lent_.reset();
     }
     if (!is_returned_) return false;
@@ -111,7 +111,7 @@ class BrickSubvolume final : public Subvolume {
  private:
   // Null after close().
   BrickClientPtr borrow() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return lent_;
   }
   template <class Value>
@@ -123,9 +123,10 @@ class BrickSubvolume final : public Subvolume {
   const std::shared_ptr<const client::ClientOptions> options_;
   const std::function<void()> drop_cached_;
   std::atomic<bool> is_returned_ = false;  // lent_ and all its copies have ended
-  mutable std::mutex mutex_;               // a leaf
-  // Guarded by mutex_. It only counts users: the last one may be the client's own thread, which cannot join itself.
-  BrickClientPtr lent_;
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  // It only counts users: the last one may be the client's own thread, which cannot join itself.
+  BrickClientPtr lent_ GUARDED_BY(mutex_);
   std::unique_ptr<client::BrickClient> owned_;  // last: its thread uses the others
 };
 

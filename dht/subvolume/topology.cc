@@ -60,7 +60,7 @@ Topology::Topology(VolumeOptions options)
 void Topology::start(VolumeMap map, Subscribe subscribe) {
   subscribe_ = std::move(subscribe);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     map_text_ = map.to_json();
     map_ = std::make_shared<const VolumeMap>(std::move(map));
     apply(*map_);
@@ -72,12 +72,12 @@ void Topology::stop() {
   map_watch_.stop();
   closings_.stop();
   decltype(subvolumes_) ending;  // they end after the mutex is released, because their threads take it
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ending.swap(subvolumes_);
 }
 
 std::shared_ptr<const VolumeMap> Topology::map() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return map_;
 }
 
@@ -122,7 +122,7 @@ std::vector<SubvolumeId> Topology::all_ordinals() const {
 }
 
 Subvolume* Topology::subvolume(SubvolumeId ordinal) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = subvolumes_.find(ordinal);
   return found == subvolumes_.end() ? nullptr : found->second.get();
 }
@@ -170,7 +170,7 @@ Result<void> Topology::fetch_map(SubvolumeId ordinal) {
 void Topology::pass_on_map(SubvolumeId ordinal, const wire::Reply& reply) {
   std::string text;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const uint64_t theirs = reply.header.map_version;  // 0: it has not answered
     if (theirs == 0 || theirs >= map_->version) return;
     // Only once, whatever the result is: its disk may be full.
@@ -189,7 +189,7 @@ Result<void> Topology::adopt_map(std::string_view json) {
     return fail(EPROTO);
   }
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     switch (compare_maps(*map_, *found)) {
       case MapOrder::kNewer: break;
       case MapOrder::kSame: map_text_ = json; return {};
@@ -238,7 +238,7 @@ client::Notifications Topology::notifications(SubvolumeId ordinal) {
   notify.map_announced = [this] { is_map_announced_ = true; };
   notify.reclaim = [this, reclaim = std::move(notify.reclaim)](SubvolumeId restarted, bool lost) {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       maps_passed_on_.erase(restarted);
     }
     is_map_announced_ = true;  // it does not announce the map that it starts with

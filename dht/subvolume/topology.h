@@ -4,12 +4,12 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/task_pool.h"
 #include "dht/subvolume/map_watch.h"
 #include "dht/subvolume/volume_options.h"
@@ -78,7 +78,7 @@ class Topology {
   Result<void> adopt_map(std::string_view json);
   bool probe_map(SubvolumeId ordinal);
   client::Notifications notifications(SubvolumeId ordinal);
-  void apply(const VolumeMap& map);  // REQUIRES: mutex_
+  void apply(const VolumeMap& map) REQUIRES(mutex_);
   void close_later(Subvolume& gone);
 
   const VolumeOptions options_;
@@ -90,11 +90,12 @@ class Topology {
   std::atomic<int64_t> rests_until_ms_ = 0;     // of map_watch_; see map_rest_ms()
   std::atomic<bool> is_map_announced_ = false;  // which ends that rest
 
-  mutable std::mutex mutex_;  // guards the next four; never held across a request
-  std::shared_ptr<const VolumeMap> map_;
-  std::string map_text_;                                      // as it came, because a newer release may say more in it
-  std::unordered_map<SubvolumeId, uint64_t> maps_passed_on_;  // versions
-  std::unordered_map<SubvolumeId, std::unique_ptr<Subvolume>> subvolumes_;  // only grows
+  // It is taken before the locks of the subvolumes, Routes and TaskPool, and is never held during a request.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::shared_ptr<const VolumeMap> map_ GUARDED_BY(mutex_);
+  std::string map_text_ GUARDED_BY(mutex_);  // as it came, because a newer release may say more in it
+  std::unordered_map<SubvolumeId, uint64_t> maps_passed_on_ GUARDED_BY(mutex_);                // versions
+  std::unordered_map<SubvolumeId, std::unique_ptr<Subvolume>> subvolumes_ GUARDED_BY(mutex_);  // only grows
 
   TaskPool closings_;
   MapWatch map_watch_{[this](SubvolumeId ordinal) { return probe_map(ordinal); }};

@@ -2,7 +2,8 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <mutex>
+
+#include "brick/base/mutex.h"
 
 namespace voldfs::fuse {
 
@@ -13,13 +14,13 @@ class FailedWrite {
  public:
   // An O_DIRECT write up to `end` has succeeded.
   void note_written(uint64_t end) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     written_end_ = std::max(written_end_, end);
   }
 
   // An O_DIRECT write up to `end` has failed for this thread.
   void note_failed(uint32_t thread, uint64_t end) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     failed_end_ = thread == thread_ ? std::max(failed_end_, end) : end;
     thread_ = thread;
   }
@@ -27,7 +28,7 @@ class FailedWrite {
   // Call for each truncation through the open. True: it may be the kernel's. It looks like an ftruncate(2), so it may
   // also be the application's. `size_at_open` and what was written since are the least that the kernel knew.
   bool may_cause(uint32_t thread, uint64_t size, uint64_t size_at_open) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const uint64_t known_end = was_truncated_ ? written_end_ : std::max(written_end_, size_at_open);
     const bool follows = thread == thread_ && known_end <= size && size < failed_end_;
     failed_end_ = 0;
@@ -37,10 +38,10 @@ class FailedWrite {
   }
 
  private:
-  std::mutex mutex_;  // guards all below
-  uint64_t written_end_ = 0, failed_end_ = 0;
-  uint32_t thread_ = 0;
-  bool was_truncated_ = false;
+  Mutex<LockLevel::kLeaf> mutex_;
+  uint64_t written_end_ GUARDED_BY(mutex_) = 0, failed_end_ GUARDED_BY(mutex_) = 0;
+  uint32_t thread_ GUARDED_BY(mutex_) = 0;
+  bool was_truncated_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::fuse

@@ -25,7 +25,7 @@ int64_t first_page_of(const dht::Node& node) { return node.is_directory() ? 0 : 
 Result<bool> KernelAttributes::drop_kept(const dht::NodePtr& node, bool with_acl) {
   KernelInode& inode = inode_of(*node);
   const bool is_directory = node->is_directory();
-  const std::lock_guard alone(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
+  const MutexLock alone(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
   bool may_be_kept = grants_.between_deliveries([&] { return inode.end_kept(with_acl || is_directory); });
   if (is_directory) inode.use_listing([&](KernelListing& listing) { may_be_kept |= listing.end_kept(); });
   if (!may_be_kept) return false;

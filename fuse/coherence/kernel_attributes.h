@@ -1,8 +1,8 @@
 #pragma once
 
 #include <array>
-#include <mutex>
 
+#include "brick/base/mutex.h"
 #include "dht/lease/grants.h"
 #include "fuse/coherence/kernel.h"
 
@@ -38,7 +38,7 @@ class KernelAttributes {
   dht::NodeTable& nodes_;
   // Striped by node. A recall that finds nothing left to invalidate must not be acknowledged while another thread is
   // still invalidating. Comes before the locks of Grants and KernelInode.
-  std::array<std::mutex, 64> invalidating_;
+  std::array<Mutex<LockLevel::kUnordered>, 64> invalidating_;
 };
 
 }  // namespace voldfs::fuse

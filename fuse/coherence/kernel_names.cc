@@ -46,28 +46,29 @@ void KernelNames::expire_names_of(const dht::NodePtr& node, Done done) {
 void KernelNames::drop_former(const dht::NodePtr& dir, std::string_view name, uint32_t thread) {
   constexpr std::chrono::milliseconds kWait{50};
   if (!options_.may_wait_for_lock()) return;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto drop = dropping_for_.insert(thread);
   lock.unlock();
   auto completion = complete_at(kernel_ms() + kFormerDropMax.count(), [this, drop] {
-    const std::lock_guard ending(mutex_);
+    const MutexLock ending(mutex_);
     dropping_for_.erase(drop);
     name_ended_.notify_all();
   });
   enqueue({dir, std::string(name), Kernel::Entry::kDrop, {}, std::move(completion)});
   lock.lock();
-  name_ended_.wait_for(lock, kWait, [&] { return !dropping_for_.contains(thread); });
+  name_ended_.wait_for(lock, kWait, [&]() REQUIRES(mutex_) { return !dropping_for_.contains(thread); });
 }
 
 void KernelNames::await_former(uint32_t thread) {
-  std::unique_lock lock(mutex_);
-  name_ended_.wait_for(lock, kFormerDropMax, [&] { return stopped_ || !dropping_for_.contains(thread); });
+  MutexLock lock(mutex_);
+  name_ended_.wait_for(lock, kFormerDropMax,
+                       [&]() REQUIRES(mutex_) { return stopped_ || !dropping_for_.contains(thread); });
 }
 
 bool KernelNames::has_names_in(const Id& dir) { return table_.has_names_in(dir, kernel_ms()); }
 
 void KernelNames::await_current(const Id& dir, std::string_view name, const Id& object) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stopped_) {
     const auto note = table_.recall_unless({dir, name}, object, kernel_ms());
     if (!note) return;
@@ -78,7 +79,7 @@ void KernelNames::await_current(const Id& dir, std::string_view name, const Id& 
 void KernelNames::stop() {
   timer_.stop();
   std::list<std::future<void>> threads;  // each waits for its thread, after the mutex is released
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   stopped_ = true;
   threads.swap(threads_);
   name_ended_.notify_all();
@@ -92,7 +93,7 @@ std::shared_ptr<KernelNames::Completion> KernelNames::complete_at(int64_t until,
 
 void KernelNames::enqueue(Invalidation invalidation) {
   const dht::Node* const dir = invalidation.dir.get();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (stopped_) return;
   if (!queues_.contains(dir)) {
     if (queues_.size() >= kInvalidatingDirectoriesMax) return warn_not_sent(EAGAIN);
@@ -109,7 +110,7 @@ void KernelNames::enqueue(Invalidation invalidation) {
 }
 
 void KernelNames::drain(const dht::Node* dir) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stopped_ && !queues_.at(dir).empty()) {
     const Invalidation next = std::move(queues_.at(dir).front());
     queues_.at(dir).pop_front();

@@ -1,20 +1,19 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <future>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 #include <utility>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/task_pool.h"
 #include "fuse/coherence/kernel.h"
@@ -97,13 +96,13 @@ class KernelNames {
   const KernelLink link_;
   const Options options_;
   NameTable table_;
-  std::mutex mutex_;
-  std::condition_variable name_ended_;
-  std::multiset<uint32_t> dropping_for_;  // guarded by mutex_; the threads of drop_former()
-  bool stopped_ = false;                  // guarded by mutex_
-  // Guarded by mutex_. A directory is in here while a thread works for it.
-  std::unordered_map<const dht::Node*, std::deque<Invalidation>> queues_;
-  std::list<std::future<void>> threads_;  // guarded by mutex_
+  Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable name_ended_;
+  std::multiset<uint32_t> dropping_for_ GUARDED_BY(mutex_);  // the threads of drop_former()
+  bool stopped_ GUARDED_BY(mutex_) = false;
+  // A directory is in here while a thread works for it.
+  std::unordered_map<const dht::Node*, std::deque<Invalidation>> queues_ GUARDED_BY(mutex_);
+  std::list<std::future<void>> threads_ GUARDED_BY(mutex_);
   TaskPool timer_;
 };
 

@@ -2,9 +2,9 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "dht/node/node.h"
 #include "fuse/coherence/page_writes.h"
 
@@ -16,24 +16,24 @@ class MappableOpens {
  public:
   // The node must live until the matching remove().
   void add(const dht::Node& node) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     ++files_[&node].opens;
   }
 
   // REQUIRES: an add() of the node that no remove() has matched yet.
   void remove(const dht::Node& node) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (--files_.at(&node).opens == 0) files_.erase(&node);
   }
 
   [[nodiscard]] bool has(const dht::Node& node) const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return files_.contains(&node);
   }
 
   // Null unless has(node). All callers get the same one for as long as that stays so.
   [[nodiscard]] std::shared_ptr<PageWrites> page_writes(const dht::Node& node) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto file = files_.find(&node);
     if (file == files_.end()) return nullptr;
     if (!file->second.page_writes) file->second.page_writes = std::make_shared<PageWrites>();
@@ -46,8 +46,8 @@ class MappableOpens {
     std::shared_ptr<PageWrites> page_writes;
   };
 
-  mutable std::mutex mutex_;
-  std::unordered_map<const dht::Node*, File> files_;  // guarded by mutex_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::unordered_map<const dht::Node*, File> files_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::fuse

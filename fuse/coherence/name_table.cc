@@ -63,7 +63,7 @@ int64_t NameTable::note_name_of(const Target& target, Key name, int64_t until, i
 int64_t NameTable::tell(const NameRef& name, const Target& target, int64_t validity_ms, int64_t now) {
   const Key key = key_of(name);
   const Key node = key_of(target.id);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const bool has_room = make_room(now);
   if (Note* note = find(key, now)) note->link = node;
   if (leaving(key).name == key && leaving(key).until > now) return 0;
@@ -84,7 +84,7 @@ int64_t NameTable::tell(const NameRef& name, const Target& target, int64_t valid
 
 std::optional<NameTable::Note> NameTable::recall(const NameRef& name, int64_t now) {
   const Key key = key_of(name);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Note* note = find(key, now);
   if (note != nullptr || is_shared(name.dir, Kind::kSharedDirectory, now)) share(name.dir, Kind::kSharedDirectory, now);
   return note != nullptr ? std::optional(*note) : std::nullopt;
@@ -93,7 +93,7 @@ std::optional<NameTable::Note> NameTable::recall(const NameRef& name, int64_t no
 std::optional<NameTable::Note> NameTable::recall_unless(const NameRef& name, const Id& object, int64_t now) {
   {
     const Key key = key_of(name);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const Note* note = find(key, now);
     if (note == nullptr || (!object.is_none() && note->link == key_of(object))) return std::nullopt;
   }
@@ -102,7 +102,7 @@ std::optional<NameTable::Note> NameTable::recall_unless(const NameRef& name, con
 
 std::optional<NameTable::OwnerRecall> NameTable::recall_owner(const Id& node, const NameRef& name, int64_t now) {
   const Key key = key_of(name);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Note* names = find(key_of(node), now);
   if (names == nullptr) return std::nullopt;
   const Note* note = names->link == 0 ? names : find(names->link, now);
@@ -114,7 +114,7 @@ std::optional<NameTable::OwnerRecall> NameTable::recall_owner(const Id& node, co
 
 bool NameTable::end(const NameRef& name, const Note& recalled) {
   const Key key = key_of(name);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = notes_.find(key);
   if (found == notes_.end() || found->second.serial != recalled.serial) return false;
   notes_.erase(found);
@@ -125,7 +125,7 @@ void NameTable::note_leaving(Key name, int64_t now) { leaving(name) = {name, now
 
 int64_t NameTable::carry(const NameRef& from, const NameRef& to, int64_t now) {
   const Key key = key_of(from);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // Otherwise each name that comes from there would be recalled here.
   if (is_shared(to.dir, Kind::kSharedDirectory, now)) share(from.dir, Kind::kSharedDirectory, now);
   note_leaving(key, now);
@@ -151,9 +151,9 @@ int64_t NameTable::renamed(const NameRef& from, const NameRef& to, const Id& mov
                            int64_t now) {
   const Key from_key = key_of(from);
   const Key to_key = key_of(to);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   make_room(now);
-  const auto copy_of = [&](Key key) {
+  const auto copy_of = [&](Key key) REQUIRES(mutex_) {
     const Note* note = find(key, now);
     return note != nullptr ? *note : Note{};
   };
@@ -167,17 +167,17 @@ int64_t NameTable::renamed(const NameRef& from, const NameRef& to, const Id& mov
 }
 
 void NameTable::share(const Id& dir, int64_t now) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   share(dir, Kind::kSharedDirectory, now);
 }
 
 bool NameTable::has_names_in(const Id& dir, int64_t now) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return find(key_of(dir, Kind::kNamesIn), now) != nullptr;
 }
 
 size_t NameTable::size() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return notes_.size();
 }
 

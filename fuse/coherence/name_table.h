@@ -3,11 +3,11 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <string_view>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "brick/base/id.h"
 #include "fuse/protocol/limits.h"
 
@@ -87,25 +87,28 @@ class NameTable {
     kSharedNode = 6,       // until when its own names get none, because its owner was recalled
   };
   static Key key_of(const Id& object, Kind kind = Kind::kNode);
-  // These REQUIRE mutex_.
-  Note* find(Key key, int64_t now);
-  Note& extend(Key key, int64_t until, int64_t told, int64_t now);
-  Note& extend(const NameRef& name, int64_t until, int64_t told, int64_t now);
-  bool make_room(int64_t now);
-  bool is_shared(const Id& object, Kind kind, int64_t now) { return find(key_of(object, kind), now) != nullptr; }
-  void share(const Id& object, Kind kind, int64_t now) { extend(key_of(object, kind), now + kSharedMs, 0, now); }
-  Leaving& leaving(Key name) { return leaving_[name / 2 % leaving_.size()]; }
-  void note_leaving(Key name, int64_t now);
-  int64_t note_name_of(const Target& target, Key name, int64_t until, int64_t now);
-  int64_t move(const Note& from, Key from_key, const NameRef& to, const Id& moved, int64_t now);
+  Note* find(Key key, int64_t now) REQUIRES(mutex_);
+  Note& extend(Key key, int64_t until, int64_t told, int64_t now) REQUIRES(mutex_);
+  Note& extend(const NameRef& name, int64_t until, int64_t told, int64_t now) REQUIRES(mutex_);
+  bool make_room(int64_t now) REQUIRES(mutex_);
+  bool is_shared(const Id& object, Kind kind, int64_t now) REQUIRES(mutex_) {
+    return find(key_of(object, kind), now) != nullptr;
+  }
+  void share(const Id& object, Kind kind, int64_t now) REQUIRES(mutex_) {
+    extend(key_of(object, kind), now + kSharedMs, 0, now);
+  }
+  Leaving& leaving(Key name) REQUIRES(mutex_) { return leaving_[name / 2 % leaving_.size()]; }
+  void note_leaving(Key name, int64_t now) REQUIRES(mutex_);
+  int64_t note_name_of(const Target& target, Key name, int64_t until, int64_t now) REQUIRES(mutex_);
+  int64_t move(const Note& from, Key from_key, const NameRef& to, const Id& moved, int64_t now) REQUIRES(mutex_);
 
   const size_t notes_max_;
   const uint64_t seed_ = IdHash{}(Id::random());  // so that nobody can choose two names with one key
-  mutable std::mutex mutex_;
-  std::unordered_map<Key, Note> notes_;   // guarded by mutex_; those that have run out stay until the next sweep
-  int64_t swept_ = 0;                     // guarded by mutex_
-  uint32_t serial_ = 0;                   // guarded by mutex_
-  std::array<Leaving, 1'024> leaving_{};  // guarded by mutex_; a later one takes the slot over
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<Key, Note> notes_ GUARDED_BY(mutex_);  // those that have run out stay until the next sweep
+  int64_t swept_ GUARDED_BY(mutex_) = 0;
+  uint32_t serial_ GUARDED_BY(mutex_) = 0;
+  std::array<Leaving, 1'024> leaving_ GUARDED_BY(mutex_){};  // a later one takes the slot over
 };
 
 }  // namespace voldfs::fuse

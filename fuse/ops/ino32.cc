@@ -12,7 +12,7 @@ uint32_t Ino32Table::number_of(uint64_t inode) {
   if (inode == kRoot) return kRoot;
   const uint64_t hash = XXH3_64bits(&inode, sizeof inode);
   const auto owner = static_cast<uint32_t>(hash >> 32);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (auto number = static_cast<uint32_t>(hash);; ++number) {
     if (number <= kRoot) continue;
     const Slot& slot = slot_of(number);

@@ -2,9 +2,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {
@@ -31,14 +31,15 @@ class Ino32Table {
     uint32_t number = 0;  // 0: the slot is free
     uint32_t owner = 0;   // the other half of the file's hash
   };
-  Slot& slot_of(uint32_t number);  // REQUIRES: mutex_ is held
-  void grow();                     // REQUIRES: mutex_ is held
+  Slot& slot_of(uint32_t number) REQUIRES(mutex_);
+  void grow() REQUIRES(mutex_);
 
   const size_t files_max_;
-  std::mutex mutex_;
-  // Guarded by mutex_. Open addressing; the size is a power of two, and a quarter of the slots stay free.
-  std::vector<Slot> slots_ = std::vector<Slot>(1024);
-  size_t files_ = 0;  // guarded by mutex_
+  // No other lock is taken while it is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  // The table uses open addressing; the size is a power of two, and a quarter of the slots stay free.
+  std::vector<Slot> slots_ GUARDED_BY(mutex_) = std::vector<Slot>(1024);
+  size_t files_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::fuse

@@ -10,7 +10,7 @@ bool StubCopies::is_mark(std::string_view attribute) {
 }
 
 void StubCopies::add(uint32_t pid, const Id& file) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!copies_.emplace(pid, file).second) return;
   by_age_.emplace_back(pid, file);
   if (by_age_.size() <= kStubCopiesMax) return;
@@ -19,13 +19,13 @@ void StubCopies::add(uint32_t pid, const Id& file) {
 }
 
 bool StubCopies::has_any(uint32_t pid) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto first = copies_.lower_bound({pid, Id{}});
   return first != copies_.end() && first->first == pid;
 }
 
 bool StubCopies::has(uint32_t pid, const Id& file) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return copies_.contains({pid, file});
 }
 

@@ -2,11 +2,11 @@
 
 #include <cstdint>
 #include <deque>
-#include <mutex>
 #include <set>
 #include <string_view>
 #include <utility>
 
+#include "brick/base/mutex.h"
 #include "brick/base/id.h"
 
 namespace voldfs::fuse {
@@ -28,9 +28,9 @@ class StubCopies {
  private:
   using Copy = std::pair<uint32_t, Id>;
 
-  mutable std::mutex mutex_;
-  std::set<Copy> copies_;    // guarded by mutex_
-  std::deque<Copy> by_age_;  // guarded by mutex_; oldest first
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::set<Copy> copies_ GUARDED_BY(mutex_);
+  std::deque<Copy> by_age_ GUARDED_BY(mutex_);  // oldest first
 };
 
 }  // namespace voldfs::fuse

@@ -6,11 +6,11 @@
 #include <chrono>
 #include <cstdio>
 #include <future>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/steps.h"
 
@@ -39,7 +39,7 @@ class RecordingKernel final : public dht::CacheListener {
   }
 
   std::vector<std::string> take() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return std::exchange(recalled_, {});
   }
 
@@ -49,15 +49,16 @@ class RecordingKernel final : public dht::CacheListener {
  private:
   void record(std::string_view what, const std::function<void()>& done) {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       recalled_.emplace_back(what);
     }
     if (completes) done();
     else ++unanswered;
   }
 
-  std::mutex mutex_;
-  std::vector<std::string> recalled_;
+  // No other lock is taken while it is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::vector<std::string> recalled_ GUARDED_BY(mutex_);
 };
 
 class RecalledNames : public testing::Test {

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <functional>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "fuse/coherence/kernel.h"
 
 namespace voldfs::test {
@@ -26,7 +26,7 @@ class FakeKernel final : public fuse::Kernel {
 
   // What it was told since the last call.
   std::vector<std::string> take() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return std::exchange(told_, {});
   }
 
@@ -35,13 +35,14 @@ class FakeKernel final : public fuse::Kernel {
 
  private:
   Result<void> record(std::string what) const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     told_.push_back(std::move(what));
     return error == 0 ? Result<void>() : fail(error.load());
   }
 
-  mutable std::mutex mutex_;
-  mutable std::vector<std::string> told_;
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  mutable std::vector<std::string> told_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::test

@@ -27,21 +27,21 @@ Spawner::Spawner() : thread_([this] { serve(); }) {
 }
 
 Spawner::~Spawner() {
-  run([this] { ends_ = true; });
+  run([this]() REQUIRES(mutex_) { ends_ = true; });
   thread_.join();
 }
 
 void Spawner::run(const std::function<void()>& job) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   job_ = &job;
   changed_.notify_all();
-  changed_.wait(lock, [this] { return job_ == nullptr; });
+  changed_.wait(lock, [this]() REQUIRES(mutex_) { return job_ == nullptr; });
 }
 
 void Spawner::serve() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!ends_) {
-    changed_.wait(lock, [this] { return job_ != nullptr; });
+    changed_.wait(lock, [this]() REQUIRES(mutex_) { return job_ != nullptr; });
     (*job_)();
     job_ = nullptr;
     changed_.notify_all();

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <condition_variable>
 #include <functional>
-#include <mutex>
 #include <thread>
+
+#include "brick/base/mutex.h"
 
 namespace voldfs::test {
 
@@ -25,10 +25,11 @@ class Spawner {
  private:
   void serve();
 
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  const std::function<void()>* job_ = nullptr;  // guarded by mutex_
-  bool ends_ = false;                           // guarded by mutex_
+  // It is held while the job runs.
+  Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable changed_;
+  const std::function<void()>* job_ GUARDED_BY(mutex_) = nullptr;
+  bool ends_ GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

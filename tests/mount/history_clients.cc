@@ -142,7 +142,7 @@ void HistoryClients::read_until_stopped(size_t index, const std::stop_token& sto
 
 void HistoryClients::record(Register which, bool is_write, uint64_t value, int64_t begin_ns) {
   const RegisterAccess access{is_write, value, begin_ns, history_time_ns()};
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   histories_.at(which).push_back(access);
 }
 
@@ -159,6 +159,7 @@ std::chrono::milliseconds HistoryClients::take_longest_pause(size_t mount) {
 void HistoryClients::check() {
   for (std::jthread& thread : threads_) thread.request_stop();
   threads_.clear();
+  const MutexLock lock(mutex_);
   for (const Register which : {kBytes, kAttribute, kLink}) {
     EXPECT_GT(histories_.at(which).size(), last_value_) << "nothing was read";
     EXPECT_EQ(find_stale_read(histories_.at(which)), "") << "register " << int{which};

@@ -6,11 +6,11 @@
 #include <cstdint>
 #include <filesystem>
 #include <memory>
-#include <mutex>
 #include <stop_token>
 #include <thread>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "tests/mount/register_history.h"
 
 namespace voldfs::test {
@@ -52,8 +52,9 @@ class HistoryClients {
 
   std::vector<Client> clients_;
   std::atomic<uint64_t> last_value_ = 0, last_calm_value_ = 0, last_own_value_ = 0;
-  std::mutex mutex_;
-  std::array<std::vector<RegisterAccess>, kRegisters> histories_;  // guarded by mutex_
+  // Only check() holds it for long, after the clients have stopped.
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::array<std::vector<RegisterAccess>, kRegisters> histories_ GUARDED_BY(mutex_);
   std::vector<std::jthread> threads_;
 };
 

@@ -6,10 +6,10 @@
 #include <deque>
 #include <fstream>
 #include <future>
-#include <mutex>
 #include <random>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/seed.h"
 #include "tests/mount/churn.h"
@@ -27,7 +27,7 @@ class ChurnLane {
   ChurnLane(std::vector<std::filesystem::path> roots, uint64_t seed, const std::filesystem::path& twin)
       : twin_(twin), churn_(std::move(roots), seed, twin) {
     churn_.is_excused = [this] { return is_excused_.load(); };
-    churn_.after_call = [this] {
+    churn_.after_call = [this]() REQUIRES(mutex_) {
       if (!std::exchange(was_watched_, is_watched_.load())) return;
       states_.push_back(state());
     };
@@ -47,13 +47,13 @@ class ChurnLane {
   ChurnLane(const ChurnLane&) = delete;
   ChurnLane& operator=(const ChurnLane&) = delete;
 
-  std::unique_lock<std::mutex> pause() { return std::unique_lock(mutex_); }
+  NativeLock<LockLevel::kUnordered> pause() { return NativeLock<LockLevel::kUnordered>(mutex_); }
   void work(size_t steps) {
-    const auto paused = pause();
+    const MutexLock paused(mutex_);
     churn_.run(steps);
   }
   void hurry(const std::string& occasion) {
-    const auto paused = pause();
+    const MutexLock paused(mutex_);
     churn_.note(occasion);
     steps_ = 0;
   }
@@ -61,14 +61,14 @@ class ChurnLane {
 
   Manifest state() const { return without_stamps(manifest_of(twin_)); }  // REQUIRES: it is paused
   void begin_watch() {
-    const auto paused = pause();
+    const MutexLock paused(mutex_);
     states_ = {state()};
     is_watched_ = was_watched_ = true;
   }
   void end_watch() { is_watched_ = false; }
   // Each state during the watch, and that after the call which was under way at its end.
   std::vector<Manifest> watched_states() {
-    const auto paused = pause();
+    const MutexLock paused(mutex_);
     return std::exchange(states_, {});
   }
 
@@ -78,10 +78,11 @@ class ChurnLane {
   const std::filesystem::path twin_;
   std::atomic<bool> is_excused_ = false, is_watched_ = false;
   std::atomic<int> steps_ = 0;
-  std::mutex mutex_;  // guards the next three
-  Churn churn_;
-  bool was_watched_ = false;
-  std::vector<Manifest> states_;
+  // It is held during calls on the mounts. The test pauses both lanes at once, always in the same order.
+  Mutex<LockLevel::kUnordered> mutex_;
+  Churn churn_ GUARDED_BY(mutex_);
+  bool was_watched_ GUARDED_BY(mutex_) = false;
+  std::vector<Manifest> states_ GUARDED_BY(mutex_);
   std::jthread thread_;
 };
 

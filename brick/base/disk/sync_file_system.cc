@@ -6,11 +6,11 @@
 #include <cerrno>
 #include <chrono>
 #include <condition_variable>
-#include <mutex>
 #include <optional>
 #include <system_error>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/base/disk/zfs.h"
 #include "brick/base/unique_fd.h"
 
@@ -27,8 +27,8 @@ bool commit_zfs_pool(int directory) {
 
 // If it fails, the sync only takes longer.
 void hasten_zfs_sync(const std::stop_token& stop, int directory) {
-  std::mutex mutex;
-  std::unique_lock lock(mutex);
+  Mutex<LockLevel::kUnordered> mutex;
+  MutexLock lock(mutex);
   std::condition_variable_any never;
   while (!never.wait_for(lock, stop, kZfsSyncPatience, [&] { return stop.stop_requested(); })) {
     if (!commit_zfs_pool(directory)) return;

@@ -21,14 +21,14 @@ AccessControl::AccessControl(const store::BrickDirectory& directory, const std::
 }
 
 std::shared_ptr<const AccessPolicy> AccessControl::policy() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return policy_;
 }
 
 std::string AccessControl::map_for_clients() {
   const auto now = policy();
   if (!now->is_guarded()) return directory_.map();
-  const std::lock_guard lock(signing_mutex_);
+  const MutexLock lock(signing_mutex_);
   if (const uint64_t taken = directory_.maps_taken(); taken != signed_at_ || now->servers_key != signed_with_) {
     signed_map_ = sign_map(directory_.map(), now->servers_key);
     signed_at_ = taken;
@@ -38,7 +38,7 @@ std::string AccessControl::map_for_clients() {
 }
 
 void AccessControl::refresh_options() {
-  const std::lock_guard lock(refresh_mutex_);
+  const MutexLock lock(refresh_mutex_);
   AccessPolicy next = *policy_;
   next.apply(directory_.map_document());
   next.servers_key = keyring_files_.refresh_servers_key(next.has_snapshots);
@@ -46,7 +46,7 @@ void AccessControl::refresh_options() {
 }
 
 void AccessControl::refresh_keyring() {
-  const std::lock_guard lock(refresh_mutex_);
+  const MutexLock lock(refresh_mutex_);
   const Keyring& keyring = keyring_files_.refresh(::time(nullptr));
   const Secret& key = keyring_files_.refresh_servers_key(policy_->has_snapshots);
   if (keyring == policy_->keyring && key == policy_->servers_key) return;
@@ -58,7 +58,7 @@ void AccessControl::refresh_keyring() {
 }
 
 void AccessControl::publish(AccessPolicy next) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   policy_ = std::make_shared<const AccessPolicy>(std::move(next));
   is_read_only_ = policy_->is_read_only;
   ++generation_;

@@ -3,9 +3,9 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "brick/server/state/access_policy.h"
 #include "brick/store/disk/state/brick_directory.h"
 #include "brick/store/disk/state/keyring_files.h"
@@ -32,20 +32,24 @@ class AccessControl {
   void refresh_keyring();
 
  private:
-  void publish(AccessPolicy next);  // REQUIRES: refresh_mutex_
+  void publish(AccessPolicy next) REQUIRES(refresh_mutex_);
 
   const store::BrickDirectory& directory_;
-  std::mutex refresh_mutex_;                    // taken before mutex_ and the directory's locks
-  store::KeyringFiles keyring_files_;           // guarded by refresh_mutex_
-  mutable std::mutex mutex_;                    // a leaf
-  std::shared_ptr<const AccessPolicy> policy_;  // read with either mutex held, changed with both
+  // It is taken before mutex_ and the directory's locks.
+  Mutex<LockLevel::kUnordered> refresh_mutex_;
+  store::KeyringFiles keyring_files_ GUARDED_BY(refresh_mutex_);
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  // Reading requires refresh_mutex_ or mutex_, and writing requires both. GUARDED_BY cannot express that.
+  std::shared_ptr<const AccessPolicy> policy_;
   std::atomic<uint64_t> generation_{0};
   std::atomic<bool> is_read_only_{false};
 
-  std::mutex signing_mutex_;  // guards the rest; taken before mutex_ and the directory's locks
-  std::string signed_map_;
-  uint64_t signed_at_ = 0;  // maps taken
-  Secret signed_with_;
+  // It is taken before mutex_ and the directory's locks.
+  Mutex<LockLevel::kUnordered> signing_mutex_;
+  std::string signed_map_ GUARDED_BY(signing_mutex_);
+  uint64_t signed_at_ GUARDED_BY(signing_mutex_) = 0;  // maps taken
+  Secret signed_with_ GUARDED_BY(signing_mutex_);
 };
 
 }  // namespace voldfs::server

@@ -5,7 +5,7 @@
 namespace voldfs::server {
 
 Result<void> ChangeLogs::start(uint16_t coordinator, const Id& object) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto [at, is_new] = logs_.try_emplace(object);
   // A directory has a new home, whose former one has not released this brick yet.
   if (!is_new && at->second.coordinator != coordinator) return fail(EBUSY);
@@ -15,7 +15,7 @@ Result<void> ChangeLogs::start(uint16_t coordinator, const Id& object) {
 }
 
 void ChangeLogs::end_all(uint16_t coordinator) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (auto& [object, log] : logs_)
     if (log.coordinator == coordinator) break_locked(log);
   std::erase_if(logs_, [&](const auto& each) { return each.second.coordinator == coordinator; });
@@ -23,7 +23,7 @@ void ChangeLogs::end_all(uint16_t coordinator) {
 }
 
 Result<ChangeLogs::Changes> ChangeLogs::take(uint16_t coordinator, const wire::PollStep& poll) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = logs_.find(poll.id);
   if (found == logs_.end() || found->second.coordinator != coordinator || found->second.is_broken) return fail(ESTALE);
   Log& log = found->second;
@@ -38,20 +38,20 @@ Result<ChangeLogs::Changes> ChangeLogs::take(uint16_t coordinator, const wire::P
 
 bool ChangeLogs::is_intact(const Id& object) const {
   if (!any()) return false;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = logs_.find(object);
   return found != logs_.end() && !found->second.is_broken;
 }
 
 uint32_t ChangeLogs::delay_ms(const Id& object) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = logs_.find(object);
   return found == logs_.end() ? 0 : found->second.delay_ms;
 }
 
 void ChangeLogs::note_name(const Id& dir, std::string_view name) {
   if (!any() || name.empty() || name.find('\0') != std::string_view::npos) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = logs_.find(dir);
   if (found == logs_.end() || found->second.is_broken) return;
   names_ += found->second.names.emplace(name).second ? 1 : 0;
@@ -59,7 +59,7 @@ void ChangeLogs::note_name(const Id& dir, std::string_view name) {
 }
 
 void ChangeLogs::note_range(const Id& file, uint64_t offset, uint64_t size) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = logs_.find(file);
   if (found == logs_.end()) return;
   found->second.has_changed = true;
@@ -79,7 +79,7 @@ void ChangeLogs::note_range(const Id& file, uint64_t offset, uint64_t size) {
 }
 
 void ChangeLogs::break_log(const Id& object) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto found = logs_.find(object); found != logs_.end()) break_locked(found->second);
 }
 

@@ -3,12 +3,12 @@
 #include <atomic>
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/wire/steps.h"
 
@@ -54,12 +54,12 @@ class ChangeLogs {
     std::set<std::string, std::less<>> names;
     std::map<uint64_t, uint64_t> ranges;  // from their beginning to their end; none touch
   };
-  void break_locked(Log& log);
+  void break_locked(Log& log) REQUIRES(mutex_);
 
   std::atomic<size_t> count_ = 0;
-  mutable std::mutex mutex_;
-  std::unordered_map<Id, Log> logs_;  // guarded by mutex_
-  size_t names_ = 0;                  // guarded by mutex_
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<Id, Log> logs_ GUARDED_BY(mutex_);
+  size_t names_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::server

@@ -17,20 +17,20 @@ Holds::Shard& Holds::shard_of_thread() {
 
 Holds::Pass::Pass(Holds& holds, const Subjects& subjects, bool about_all)
     : shard_(holds.shard_of_thread()), subjects_(subjects), about_all_(about_all) {
-  const std::lock_guard lock(shard_.mutex);
+  const MutexLock lock(shard_.mutex);
   number_ = ++shard_.passes;
   next_ = std::exchange(shard_.first, this);
 }
 
 Holds::Pass::~Pass() {
-  const std::lock_guard lock(shard_.mutex);
+  const MutexLock lock(shard_.mutex);
   Pass** at = &shard_.first;
   while (*at != this) at = &(*at)->next_;
   *at = next_;
 }
 
 Result<void> Holds::add(uint16_t coordinator, std::span<const wire::HoldKey> keys) {
-  const std::unique_lock lock(mutex_);
+  const WriterLock lock(mutex_);
   for (const wire::HoldKey& key : keys) {
     for (auto [at, end] = holds_.equal_range(key.id); at != end; ++at) {
       const bool is_shared = key.kind == wire::HoldKind::kParent && at->second.kind == key.kind;
@@ -43,13 +43,13 @@ Result<void> Holds::add(uint16_t coordinator, std::span<const wire::HoldKey> key
 }
 
 void Holds::restore(uint16_t coordinator, std::span<const wire::HoldKey> keys) {
-  const std::unique_lock lock(mutex_);
+  const WriterLock lock(mutex_);
   for (const wire::HoldKey& key : keys) holds_.emplace(key.id, Hold{coordinator, key.kind, std::nullopt});
   count_ = holds_.size();
 }
 
 void Holds::remove(uint16_t coordinator, std::span<const wire::HoldKey> keys) {
-  const std::unique_lock lock(mutex_);
+  const WriterLock lock(mutex_);
   for (const wire::HoldKey& key : keys) {
     const auto [first, end] = holds_.equal_range(key.id);
     const auto own = std::find_if(first, end, [&](const auto& hold) {
@@ -61,14 +61,14 @@ void Holds::remove(uint16_t coordinator, std::span<const wire::HoldKey> keys) {
 }
 
 void Holds::set_copy(const wire::Link& copy) {
-  const std::unique_lock lock(mutex_);
+  const WriterLock lock(mutex_);
   for (auto [at, end] = holds_.equal_range(copy.object); at != end; ++at)
     if (at->second.kind == wire::HoldKind::kSource) at->second.copy = copy;
 }
 
 std::optional<Holds::Hold> Holds::find(const Id& id, wire::HoldKind kind) const {
   if (!any() || id.is_none()) return std::nullopt;
-  const std::shared_lock lock(mutex_);
+  const ReaderLock lock(mutex_);
   for (auto [at, end] = holds_.equal_range(id); at != end; ++at)
     if (at->second.kind == kind) return at->second;
   return std::nullopt;
@@ -79,7 +79,7 @@ Result<void> Holds::drain(std::span<const Id> subjects, int64_t deadline_ms, con
   const std::unordered_set<Id> wanted(subjects.begin(), subjects.end());
   const auto is_wanted = [&](const Id& id) { return wanted.contains(id); };
   for (Shard& shard : shards_) {
-    std::unique_lock lock(shard.mutex);
+    MutexLock lock(shard.mutex);
     const uint64_t newest = shard.passes;
     for (const Pass* pass = shard.first; pass != nullptr;) {
       if (pass->number_ > newest || !(pass->about_all_ || std::ranges::any_of(pass->subjects_, is_wanted))) {

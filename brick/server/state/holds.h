@@ -3,12 +3,11 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <mutex>
 #include <optional>
-#include <shared_mutex>
 #include <span>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/wire/steps.h"
 
@@ -64,16 +63,16 @@ class Holds {
 
  private:
   struct alignas(64) Shard {
-    std::mutex mutex;
-    Pass* first = nullptr;  // guarded by mutex
-    uint64_t passes = 0;    // guarded by mutex; so far
+    Mutex<LockLevel::kUnordered> mutex;
+    Pass* first GUARDED_BY(mutex) = nullptr;
+    uint64_t passes GUARDED_BY(mutex) = 0;  // The number of passes issued so far.
   };
   Shard& shard_of_thread();
 
   std::array<Shard, 32> shards_;
   std::atomic<size_t> count_ = 0;
-  mutable std::shared_mutex mutex_;
-  std::unordered_multimap<Id, Hold> holds_;  // guarded by mutex_
+  mutable SharedMutex mutex_;
+  std::unordered_multimap<Id, Hold> holds_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::server

@@ -3,13 +3,13 @@
 #include <atomic>
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <span>
 #include <string>
 #include <unordered_map>
 #include <vector>
 #include <optional>
 
+#include "brick/base/mutex.h"
 #include "brick/base/unique_fd.h"
 #include "brick/server/state/change_logs.h"
 #include "brick/server/state/holds.h"
@@ -20,8 +20,10 @@ namespace voldfs::server {
 struct Claim {
   std::atomic<uint64_t> session = 0;  // the only one whose steps are taken; 0: none
 
-  std::mutex running;  // held while its steps run, and guards all below. It comes before every other lock.
-  Id attempt;          // whose holds these are; none: there are no holds
+  // It is held while the mover's steps run, and is taken before every other lock. It guards all members below. They
+  // have no GUARDED_BY, because the steps reach them through a StepCall, where the analysis loses track of the lock.
+  Mutex<LockLevel::kUnordered> running;
+  Id attempt;  // whose holds these are; none: there are no holds
   std::vector<wire::HoldKey> keys;
   bool has_seen_restart = false;   // the holds are of an earlier process, which may have been killed within a step
   std::vector<unique_fd> dropped;  // large originals, whose blocks are freed after the release
@@ -33,27 +35,27 @@ struct Claim {
 class PausedListings {
  public:
   void pause(std::span<const Id> dirs) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_listed_.clear();
     for (const Id& dir : dirs) is_listed_[dir] = false;
   }
   void note_listed(const Id& dir) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (const auto found = is_listed_.find(dir); found != is_listed_.end()) found->second = true;
   }
   bool is_paused(const Id& dir) const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return is_listed_.contains(dir);
   }
   bool is_listed(const Id& dir) const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto found = is_listed_.find(dir);
     return found != is_listed_.end() && found->second;
   }
 
  private:
-  mutable std::mutex mutex_;
-  std::unordered_map<Id, bool> is_listed_;  // guarded by mutex_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::unordered_map<Id, bool> is_listed_ GUARDED_BY(mutex_);
 };
 
 // What a brick keeps for the movers of its volume. Any thread.
@@ -69,24 +71,24 @@ class MoverState {
 
   // Valid for as long as this object.
   Claim& claim(uint16_t coordinator) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return claims_[coordinator];
   }
 
   // The progress of this brick's own mover, as JSON; empty: there is none.
   std::string report() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return report_;
   }
   void set_report(std::string report) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     report_ = std::move(report);
   }
 
  private:
-  mutable std::mutex mutex_;
-  std::map<uint16_t, Claim> claims_;  // guarded by mutex_
-  std::string report_;                // guarded by mutex_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::map<uint16_t, Claim> claims_ GUARDED_BY(mutex_);
+  std::string report_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::server

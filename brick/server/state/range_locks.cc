@@ -13,13 +13,13 @@ bool RangeLocks::Range::overlaps(const Range& other) const {
 
 RangeLocks::Guard::Guard(RangeLocks& locks, const Range& range)
     : stripe_(locks.stripes_[IdHash{}(range.object) % locks.stripes_.size()]), range_(range) {
-  std::unique_lock lock(stripe_.mutex);
+  MutexLock lock(stripe_.mutex);
   stripe_.queue.push_back(this);
-  turn_.wait(lock, [this] { return has_turn(); });
+  turn_.wait(lock, [this]() REQUIRES(stripe_.mutex) { return has_turn(); });
 }
 
 RangeLocks::Guard::~Guard() {
-  const std::lock_guard lock(stripe_.mutex);
+  const MutexLock lock(stripe_.mutex);
   std::erase(stripe_.queue, this);
   for (Guard* other : stripe_.queue)
     if (other->range_.overlaps(range_) && other->has_turn()) other->turn_.notify_one();

@@ -1,11 +1,10 @@
 #pragma once
 
 #include <array>
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/id.h"
 
 namespace voldfs::server {
@@ -33,17 +32,18 @@ class RangeLocks {
     Guard& operator=(const Guard&) = delete;
 
    private:
-    bool has_turn() const;  // REQUIRES: the stripe's mutex is held
+    bool has_turn() const REQUIRES(stripe_.mutex);
 
     Stripe& stripe_;
     const Range range_;
-    std::condition_variable turn_;
+    ConditionVariable turn_;
   };
 
  private:
   struct Stripe {
-    std::mutex mutex;
-    std::vector<Guard*> queue;  // guarded by mutex; those that hold and those that wait
+    // No other lock is taken while it is held.
+    Mutex<LockLevel::kUnordered> mutex;
+    std::vector<Guard*> queue GUARDED_BY(mutex);  // those that hold and those that wait
   };
 
   std::array<Stripe, 64> stripes_;

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <atomic>
 #include <list>
-#include <mutex>
 
+#include "brick/base/mutex.h"
 #include "brick/base/clock.h"
 
 namespace voldfs::server {
@@ -16,11 +16,11 @@ class RequestTimers {
   class Timer {
    public:
     explicit Timer(RequestTimers& all) : all_(all) {
-      const std::lock_guard lock(all_.mutex_);
+      const MutexLock lock(all_.mutex_);
       began_us_ = all_.began_us_.emplace(all_.began_us_.end(), INT64_MAX);
     }
     ~Timer() {
-      const std::lock_guard lock(all_.mutex_);
+      const MutexLock lock(all_.mutex_);
       all_.began_us_.erase(began_us_);
     }
     Timer(const Timer&) = delete;
@@ -35,7 +35,7 @@ class RequestTimers {
   };
 
   int64_t longest_ms() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const int64_t now_us = monotonic_us();
     int64_t oldest_us = now_us;
     for (const auto& each : began_us_) oldest_us = std::min(oldest_us, each.load(std::memory_order_relaxed));
@@ -43,8 +43,8 @@ class RequestTimers {
   }
 
  private:
-  mutable std::mutex mutex_;
-  std::list<std::atomic<int64_t>> began_us_;  // the list is guarded by mutex_
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::list<std::atomic<int64_t>> began_us_ GUARDED_BY(mutex_);  // A Timer writes its own element without the lock.
 };
 
 }  // namespace voldfs::server

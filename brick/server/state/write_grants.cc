@@ -23,7 +23,7 @@ constexpr size_t kForfeitedMax = 262'144;
 
 WriteGrants::Access::Access(WriteGrants& table, uint64_t session, const Id& file, bool writes_back)
     : table_(table), session_(session), file_(file) {
-  const std::lock_guard lock(table_.mutex_);
+  const MutexLock lock(table_.mutex_);
   const auto grant = table_.grants_.find(file);
   const uint64_t holder = grant != table_.grants_.end() ? grant->second.session->id() : 0;
   may_write_back_ = writes_back && holder == session;
@@ -32,7 +32,7 @@ WriteGrants::Access::Access(WriteGrants& table, uint64_t session, const Id& file
 }
 
 WriteGrants::Access::~Access() {
-  const std::lock_guard lock(table_.mutex_);
+  const MutexLock lock(table_.mutex_);
   std::erase(table_.accesses_, this);
   if (!may_write_back_) return;
   if (const auto holder = table_.holders_.find(session_); holder != table_.holders_.end()) {
@@ -84,7 +84,7 @@ void WriteGrants::save_claim(Session& session) {
 
 bool WriteGrants::grant(const std::shared_ptr<Session>& session, const Id& file, uint32_t open,
                         const std::function<bool()>& is_exclusive) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const History& history = histories_.at(history_of(file));
   if (holds_changes_ || (history.contended == file && boottime_ms() < history.contended_until_ms)) return false;
   const auto is_others = [&](const Access* access) {
@@ -101,38 +101,38 @@ bool WriteGrants::grant(const std::shared_ptr<Session>& session, const Id& file,
 }
 
 bool WriteGrants::reclaim(const std::shared_ptr<Session>& session, const Id& file, uint32_t open) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const bool is_untouched = holds_changes_ || (session->to_reclaim() && !forfeited_.contains(file));
   return ((in_grace_ && is_untouched) || grants_.contains(file)) && add(session, file, open);
 }
 
 // What is forfeited is known in memory only. So a session that is not back by now reclaims nothing in a further life.
 void WriteGrants::admit_changes(std::span<const std::shared_ptr<Session>> sessions) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   holds_changes_ = false;
   for (const auto& session : sessions) save_claim(*session);
 }
 
 void WriteGrants::forfeit(std::span<const Id> files) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (in_grace_) forfeited_.insert(files.begin(), files.end());
   if (forfeited_.size() > kForfeitedMax) in_grace_ = false;
 }
 
 void WriteGrants::end_grace() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   in_grace_ = false;
   forfeited_ = std::unordered_set<Id>();
 }
 
 void WriteGrants::prolong() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (auto& [session, holder] : holders_) holder.wrote_ms = boottime_ms() + wire::kGrantsMsMax;
 }
 
 void WriteGrants::open_ended(uint64_t session, const Id& file, uint32_t open) {
   if (size_.load() == 0) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto grant = grants_.find(file);
   if (grant != grants_.end() && grant->second.session->id() == session && grant->second.open == open) remove(grant);
 }
@@ -145,7 +145,7 @@ void WriteGrants::send_recall(const Id& file, Grant& grant, const Tell& tell) {
 }
 
 std::shared_ptr<Session> WriteGrants::ask_back(const Tell& tell) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (auto next = grants_.begin(); next != grants_.end();) {
     const auto found = next++;
     auto& [file, grant] = *found;
@@ -158,12 +158,13 @@ std::shared_ptr<Session> WriteGrants::ask_back(const Tell& tell) {
 }
 
 bool WriteGrants::recall(uint64_t session, std::span<const Id> files, const Tell& tell, int64_t deadline_ms) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   for (const Id& file : files) {
     const auto found = grants_.find(file);
     if (found != grants_.end() && found->second.session->id() != session) send_recall(file, found->second, tell);
   }
-  return std::ranges::all_of(files, [&](const Id& file) { return await(lock, session, file, deadline_ms); });
+  return std::ranges::all_of(files,
+                             [&](const Id& file) REQUIRES(mutex_) { return await(lock, session, file, deadline_ms); });
 }
 
 // Ends a recalled grant if its holder has answered, or has been silent for too long.
@@ -185,10 +186,12 @@ bool WriteGrants::end_if_due(Table::iterator found) {
   return true;
 }
 
-bool WriteGrants::await(std::unique_lock<std::mutex>& lock, uint64_t session, const Id& file, int64_t deadline_ms) {
+bool WriteGrants::await(NativeLock<LockLevel::kUnordered>& lock, uint64_t session, const Id& file,
+                        int64_t deadline_ms) {
   for (;;) {
     const std::chrono::milliseconds left(deadline_ms - boottime_ms());
-    if (!written_back_.wait_for(lock, left, [&] { return !is_written_back(session, file); })) return false;
+    if (!written_back_.wait_for(lock, left, [&]() REQUIRES(mutex_) { return !is_written_back(session, file); }))
+      return false;
     const auto found = grants_.find(file);
     if (found == grants_.end() || found->second.session->id() == session) return true;
     if (!found->second.is_recalled) return false;  // a newer grant
@@ -206,19 +209,19 @@ bool WriteGrants::await(std::unique_lock<std::mutex>& lock, uint64_t session, co
 }
 
 bool WriteGrants::was_granted(uint64_t session, const Id& file, uint64_t since) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto grant = grants_.find(file);
   if (grant != grants_.end() && grant->second.session->id() != session) return true;
   return histories_.at(history_of(file)).ended > since;
 }
 
 bool WriteGrants::is_holder(uint64_t session) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return holders_.contains(session);
 }
 
 size_t WriteGrants::holders() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return holders_.size();
 }
 

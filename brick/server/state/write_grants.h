@@ -2,16 +2,15 @@
 
 #include <array>
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/server/state/session.h"
 
 namespace voldfs::server {
@@ -85,25 +84,25 @@ class WriteGrants {
   static constexpr size_t kHistories = 512;
 
   static size_t history_of(const Id& file) { return IdHash{}(file) % kHistories; }
-  // These REQUIRE mutex_.
-  bool add(const std::shared_ptr<Session>& session, const Id& file, uint32_t open);
-  void remove(Table::iterator grant);
-  void save_claim(Session& session);
-  bool is_written_back(uint64_t but_by, const Id& file) const;
+  bool add(const std::shared_ptr<Session>& session, const Id& file, uint32_t open) REQUIRES(mutex_);
+  void remove(Table::iterator grant) REQUIRES(mutex_);
+  void save_claim(Session& session) REQUIRES(mutex_);
+  bool is_written_back(uint64_t but_by, const Id& file) const REQUIRES(mutex_);
   static void send_recall(const Id& file, Grant& grant, const Tell& tell);
-  bool end_if_due(Table::iterator grant);
-  bool await(std::unique_lock<std::mutex>& lock, uint64_t session, const Id& file, int64_t deadline_ms);
+  bool end_if_due(Table::iterator grant) REQUIRES(mutex_);
+  bool await(NativeLock<LockLevel::kUnordered>& lock, uint64_t session, const Id& file, int64_t deadline_ms)
+      REQUIRES(mutex_);
 
   std::atomic<size_t> size_ = 0;
   std::atomic<uint64_t> ended_ = 0;  // grants so far
-  mutable std::mutex mutex_;         // guards all below
-  std::condition_variable written_back_;
-  bool holds_changes_ = true, in_grace_ = true;
-  std::unordered_set<Id> forfeited_;
-  Table grants_;
-  std::unordered_map<uint64_t, Holder> holders_;
-  std::vector<const Access*> accesses_;  // two for each lane at most
-  std::array<History, kHistories> histories_{};
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable written_back_;
+  bool holds_changes_ GUARDED_BY(mutex_) = true, in_grace_ GUARDED_BY(mutex_) = true;
+  std::unordered_set<Id> forfeited_ GUARDED_BY(mutex_);
+  Table grants_ GUARDED_BY(mutex_);
+  std::unordered_map<uint64_t, Holder> holders_ GUARDED_BY(mutex_);
+  std::vector<const Access*> accesses_ GUARDED_BY(mutex_);  // two for each lane at most
+  std::array<History, kHistories> histories_ GUARDED_BY(mutex_){};
 };
 
 class [[nodiscard]] WriteGrants::Access {

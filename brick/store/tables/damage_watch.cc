@@ -69,7 +69,7 @@ Result<std::shared_ptr<DamageWatch>> DamageWatch::open(int dot, bool is_unclean,
   const RootScope scope;
   const auto memory = map_local_file(dot, kChangedFile, sizeof(File));
   if (!memory) return fail(memory.error());
-  std::shared_ptr<DamageWatch> watch(new DamageWatch(static_cast<File*>(*memory), std::move(on_damage)));
+  std::shared_ptr<DamageWatch> watch(new DamageWatch(static_cast<File*>(*memory), is_unclean, std::move(on_damage)));
   const int64_t now_ns = read_clock_ns();
   for (Slot& slot : watch->file_->slots) {
     if (slot.changing != 0) slot.was_cut = 1;
@@ -78,7 +78,6 @@ Result<std::shared_ptr<DamageWatch>> DamageWatch::open(int dot, bool is_unclean,
       slot.changing = 0;
     }
   }
-  watch->is_power_failure_ = is_unclean;
   if (watch->is_damaged()) watch->on_damage_();
   return watch;
 }
@@ -86,7 +85,7 @@ Result<std::shared_ptr<DamageWatch>> DamageWatch::open(int dot, bool is_unclean,
 Result<void> DamageWatch::request_scrub(int dot) {
   const auto memory = map_local_file(dot, kChangedFile, sizeof(File));
   if (!memory) return fail(memory.error());
-  const DamageWatch watch(static_cast<File*>(*memory), {});
+  const DamageWatch watch(static_cast<File*>(*memory), false, {});
   raise_to(watch.file_->damaged_ns, read_clock_ns());
   return ::msync(*memory, sizeof(File), MS_SYNC) == 0 ? Result<void>() : fail_errno();
 }
@@ -104,7 +103,7 @@ bool DamageWatch::inspect(Directory& directory) {
   // A change of names sets both times. A user who sets mtime alone may choose any.
   const int64_t mtime_ns = in_nanoseconds(stat.st_mtim);
   if (is_at_rest && mtime_ns > slot.changed_ns && mtime_ns == in_nanoseconds(stat.st_ctim)) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (mtime_ns > slot.changed_ns) {
       report(directory.id(), mtime_ns);
       const auto counted = stat.st_size <= kRecountedSizeMax ? recount_subdirectories(directory) : Result<void>();
@@ -130,7 +129,7 @@ void DamageWatch::note_change(const Id& id) {
 // The entry stays (disk-format.md, rule 6), so its mtime becomes 0 to say that it has been reported.
 void DamageWatch::note_stale_entry(int index, const Id& id) {
   const std::string path = IdFolder::path(id);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const RootScope scope;
   if (is_noted_stale(index, id)) return;
   // Once for all that a scrub meets. A kill or a power failure in a removal leaves such an entry too.
@@ -159,13 +158,13 @@ void DamageWatch::report(const Id& id, int64_t when_ns) {
 bool DamageWatch::is_damaged() const { return file_->damaged_ns > file_->mended_ns; }
 
 void DamageWatch::scrub_begins() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // Also where the clock was set back since the damage.
   scrub_began_ns_ = std::max(read_clock_ns(CLOCK_REALTIME_COARSE) - 1, file_->damaged_ns.load());
 }
 
 void DamageWatch::scrubbed(bool is_whole) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (is_whole) {
     file_->mended_ns = std::min(scrub_began_ns_, file_->damaged_ns.load());
     is_power_failure_ = false;

@@ -5,9 +5,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 
@@ -68,16 +68,18 @@ class DamageWatch {
   };
   struct File;
 
-  DamageWatch(File* file, std::function<void()> on_damage) : file_(file), on_damage_(std::move(on_damage)) {}
+  DamageWatch(File* file, bool is_power_failure, std::function<void()> on_damage)
+      : file_(file), on_damage_(std::move(on_damage)), is_power_failure_(is_power_failure) {}
   static bool is_noted_stale(int index, const Id& id);
   Slot& slot_of(const Id& id) const;
-  void report(const Id& id, int64_t when_ns);  // REQUIRES: mutex_
+  void report(const Id& id, int64_t when_ns) REQUIRES(mutex_);
 
   File* const file_;
   const std::function<void()> on_damage_;
-  std::mutex mutex_;               // before a Directory's own
-  int64_t scrub_began_ns_ = 0;     // guarded by mutex_
-  bool is_power_failure_ = false;  // guarded by mutex_; until the scrub for that has ended
+  // It is held across calls of the disk and of on_damage_, and is taken before a Directory's lock.
+  Mutex<LockLevel::kUnordered> mutex_;
+  int64_t scrub_began_ns_ GUARDED_BY(mutex_) = 0;
+  bool is_power_failure_ GUARDED_BY(mutex_);  // until the scrub for that has ended
 };
 
 }  // namespace voldfs::store

@@ -20,7 +20,7 @@ JournalSync::JournalSync(int folder, bool is_synced) : folder_(folder), all_pend
 }
 
 void JournalSync::note(uint64_t key) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const size_t before = pending_.size();
   if (before < 2 * kKeysMax) pending_[key] = begun_;
   else all_pending_until_ = begun_ + 1;
@@ -28,14 +28,14 @@ void JournalSync::note(uint64_t key) {
 }
 
 bool JournalSync::is_pending(uint64_t key) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return all_pending_until_ != 0 || pending_.contains(key);
 }
 
 // An fsync commits the journal only up to the inode's own last change, so the folder is changed first: in its atime,
 // which replicas need not agree on.
 Result<void> JournalSync::sync() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t number = ++begun_;
   lock.unlock();
 
@@ -53,13 +53,13 @@ Result<void> JournalSync::sync() {
 }
 
 uint64_t JournalSync::count() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return begun_;
 }
 
 void JournalSync::run() {
   for (bool has_failed = false; thread_.wait(std::chrono::milliseconds(kPeriod).count());) {
-    if (const std::lock_guard lock(mutex_); pending_.empty() && all_pending_until_ == 0) continue;
+    if (const MutexLock lock(mutex_); pending_.empty() && all_pending_until_ == 0) continue;
     const auto synced = sync();
     if (!synced && !has_failed) spdlog::warn("names_not_synced error={}", synced.error().code);
     has_failed = !synced;

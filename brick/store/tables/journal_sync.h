@@ -2,17 +2,17 @@
 
 #include <chrono>
 #include <cstdint>
-#include <mutex>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "brick/base/background_thread.h"
 #include "brick/base/result.h"
 
 namespace voldfs::store {
 
 // Knows which changes the file system's journal may not have committed yet, and has it commit them. A change is known
-// by a key of the caller's choice. A thread of its own commits each one within kPeriod. Any thread; the mutex is a
-// leaf.
+// by a key of the caller's choice. A thread of its own commits each one within kPeriod. Any thread; only the
+// lock of that thread's Wakeup is taken under the mutex.
 class JournalSync {
  public:
   static constexpr std::chrono::seconds kPeriod{5};
@@ -37,10 +37,12 @@ class JournalSync {
   void run();
 
   const int folder_;
-  mutable std::mutex mutex_;                        // guards the next three
-  std::unordered_map<uint64_t, uint64_t> pending_;  // to the number of syncs that had begun before the change
-  uint64_t begun_ = 0;
-  uint64_t all_pending_until_;  // every key is pending until the sync of this number has ended; 0: not so
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  // Maps each key to the number of syncs that had started before the change.
+  std::unordered_map<uint64_t, uint64_t> pending_ GUARDED_BY(mutex_);
+  uint64_t begun_ GUARDED_BY(mutex_) = 0;
+  // If it is not 0, every key is pending until the sync with this number has finished.
+  uint64_t all_pending_until_ GUARDED_BY(mutex_);
   BackgroundThread thread_;
 };
 

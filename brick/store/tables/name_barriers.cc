@@ -30,7 +30,7 @@ void NameBarriers::file_unlinked(const NameKey& name, const Id& file, uint32_t l
 void NameBarriers::stub_left(const NameKey& name, const wire::Link& stub) {
   if (stub.brick == own_) return note(Change::kLeft, name.hash);
   const int64_t now_ms = boottime_ms();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   expire(now_ms);
   departures_[name.hash] = {stub.brick, stub.object, now_ms};
   by_age_.emplace_back(name.hash, now_ms);
@@ -41,7 +41,7 @@ void NameBarriers::stub_made(const NameKey& name) { note(Change::kStubMade, name
 void NameBarriers::name_removed(const NameKey& name) { note(Change::kRemoved, name.hash); }
 
 void NameBarriers::vacated(const wire::VacatedBody& body) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = departures_.find(body.name);
   if (found != departures_.end() && found->second.file == body.file) departures_.erase(found);
 }
@@ -58,7 +58,7 @@ void NameBarriers::expire(int64_t now_ms) {
 // Two objects of one brick need nothing, because its journal keeps their order.
 Result<void> NameBarriers::before_reuse(const NameKey& name, const Id& brick, wire::EntryBody& met) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     expire(boottime_ms());
     if (const auto last = departures_.find(name.hash); last != departures_.end() && last->second.brick != brick) {
       met = {};

@@ -1,10 +1,10 @@
 #pragma once
 
 #include <deque>
-#include <mutex>
 #include <string_view>
 #include <unordered_map>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/store/tables/journal_sync.h"
 #include "brick/wire/barriers.h"
@@ -72,14 +72,14 @@ class NameBarriers {
 
   static uint64_t key_of(Change change, const Id& id) { return IdHash{}(id) + static_cast<uint8_t>(change); }
   void note(Change change, const Id& id);
-  void expire(int64_t now_ms);  // REQUIRES: mutex_
+  void expire(int64_t now_ms) REQUIRES(mutex_);
 
   const BrickDirectory& brick_;
   const Id own_;
   JournalSync journal_;
-  std::mutex mutex_;
-  std::unordered_map<Id, Departure> departures_;  // guarded by mutex_; by name
-  std::deque<std::pair<Id, int64_t>> by_age_;     // guarded by mutex_
+  Mutex<LockLevel::kUnordered> mutex_;
+  std::unordered_map<Id, Departure> departures_ GUARDED_BY(mutex_);  // by name
+  std::deque<std::pair<Id, int64_t>> by_age_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::store

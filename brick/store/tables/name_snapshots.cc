@@ -62,13 +62,14 @@ std::span<const NameSnapshot::Entry> NameSnapshot::behind(uint64_t position) con
 
 Result<NameSnapshots::Found> NameSnapshots::find(const Id& id, int dir, bool begins_listing) {
   const std::shared_ptr<Slot> slot = use(id);
-  const std::lock_guard lock(slot->mutex);
-  if (const auto& kept = slot->snapshot) {
+  const MutexLock lock(slot->mutex);
+  if (slot->snapshot) {
+    const NameSnapshot& kept = *slot->snapshot;
     struct stat now {};
     if (::fstat(dir, &now) != 0) return fail_errno();
-    const bool has_changed = !kept->has_ctime(now.st_ctim);
-    if (!has_changed && !kept->is_racy()) return Found{kept, false};
-    if (has_changed && !begins_listing && kept->count() > options_.renewed_names_max) return Found{kept, true};
+    const bool has_changed = !kept.has_ctime(now.st_ctim);
+    if (!has_changed && !kept.is_racy()) return Found{slot->snapshot, false};
+    if (has_changed && !begins_listing && kept.count() > options_.renewed_names_max) return Found{slot->snapshot, true};
   }
   const auto taken = NameSnapshot::take(dir, options_.hash);
   slot->snapshot = taken && (*taken)->count() > kUnkeptNamesMax ? *taken : nullptr;
@@ -78,7 +79,7 @@ Result<NameSnapshots::Found> NameSnapshots::find(const Id& id, int dir, bool beg
 }
 
 std::shared_ptr<NameSnapshots::Slot> NameSnapshots::use(const Id& id) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto [found, is_new] = by_id_.try_emplace(id);
   if (is_new) found->second = uses_.insert(uses_.end(), Use{id, std::make_shared<Slot>()});
   else uses_.splice(uses_.end(), uses_, found->second);
@@ -88,7 +89,7 @@ std::shared_ptr<NameSnapshots::Slot> NameSnapshots::use(const Id& id) {
 
 // A slot that was dropped meanwhile stays so, because another may have had a later snapshot since.
 void NameSnapshots::account(const Id& id, const Slot& slot) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = by_id_.find(id);
   if (found == by_id_.end() || found->second->slot.get() != &slot) return;
   if (!slot.snapshot) return drop(found->second);
@@ -105,12 +106,12 @@ void NameSnapshots::drop(std::list<Use>::iterator use) {
 }
 
 void NameSnapshots::drop_idle() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   while (!uses_.empty() && uses_.front().used_ms + options_.idle_ms <= boottime_ms()) drop(uses_.begin());
 }
 
 size_t NameSnapshots::bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return bytes_;
 }
 

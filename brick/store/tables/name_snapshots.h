@@ -4,13 +4,13 @@
 #include <ctime>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 
@@ -77,8 +77,8 @@ class NameSnapshots {
 
  private:
   struct Slot {
-    std::mutex mutex;                              // held while the directory is read; taken before mutex_
-    std::shared_ptr<const NameSnapshot> snapshot;  // guarded by mutex
+    Mutex<LockLevel::kUnordered> mutex;  // held while the directory is read; taken before mutex_
+    std::shared_ptr<const NameSnapshot> snapshot GUARDED_BY(mutex);
   };
   struct Use {
     Id id;
@@ -88,14 +88,15 @@ class NameSnapshots {
   };
 
   std::shared_ptr<Slot> use(const Id& id);
-  void account(const Id& id, const Slot& slot);
-  void drop(std::list<Use>::iterator use);  // REQUIRES: mutex_
+  void account(const Id& id, const Slot& slot) REQUIRES(slot.mutex);
+  void drop(std::list<Use>::iterator use) REQUIRES(mutex_);
 
   const Options options_{};
-  mutable std::mutex mutex_;  // guards all below
-  std::list<Use> uses_;       // the least recent first
-  std::unordered_map<Id, std::list<Use>::iterator> by_id_;
-  size_t bytes_ = 0;
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::list<Use> uses_ GUARDED_BY(mutex_);  // the least recent first
+  std::unordered_map<Id, std::list<Use>::iterator> by_id_ GUARDED_BY(mutex_);
+  size_t bytes_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::store

@@ -72,7 +72,7 @@ Result<void> ReplacedFiles::hold(const Record& record, int64_t since_ms) {
   if (auto held = open_files_.hold(record.file.id); !held) return held;
   std::list<Kept> surplus;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     kept_.push_back({record, ++ticket_, since_ms});
     if (kept_.size() > kFilesMax) surplus.splice(surplus.end(), kept_, kept_.begin());
   }
@@ -91,19 +91,19 @@ void ReplacedFiles::discard(const std::list<Kept>& files) {
 
 std::vector<wire::ObjectRef> ReplacedFiles::under(const Id& name) const {
   std::vector<wire::ObjectRef> files;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Kept& kept : kept_)
     if (kept.record.name == name) files.push_back(kept.record.file);
   return files;
 }
 
 bool ReplacedFiles::has(const Id& file) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::any_of(kept_.rbegin(), kept_.rend(), [&](const Kept& kept) { return kept.record.file.id == file; });
 }
 
 bool ReplacedFiles::has_older(int64_t age_ms) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return !kept_.empty() && boottime_ms() - kept_.front().since_ms >= age_ms;
 }
 
@@ -111,7 +111,7 @@ wire::ReplacedBody ReplacedFiles::release(const wire::ReplacedBody& synced, cons
   std::list<Kept> freed;
   wire::ReplacedBody awaited{};
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     awaited.ticket = ticket_;
     const int64_t now_ms = boottime_ms();
     for (auto next = kept_.begin(); next != kept_.end();) {

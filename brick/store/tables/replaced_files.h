@@ -1,11 +1,11 @@
 #pragma once
 
 #include <list>
-#include <mutex>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/wire/barriers.h"
 
@@ -57,10 +57,10 @@ class ReplacedFiles {
 
   const int open_dir_;
   OpenFiles& open_files_;
-  mutable std::mutex mutex_;
-  std::list<Kept> kept_;  // guarded by mutex_; oldest first
-  // Guarded by mutex_. Starts anywhere, so that a ticket of an earlier process frees nothing.
-  uint64_t ticket_ = IdHash{}(Id::random()) / 2;
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  std::list<Kept> kept_ GUARDED_BY(mutex_);  // oldest first
+  // The counter starts at a random value, so that a ticket of an earlier process frees nothing.
+  uint64_t ticket_ GUARDED_BY(mutex_) = IdHash{}(Id::random()) / 2;
 };
 
 }  // namespace voldfs::store

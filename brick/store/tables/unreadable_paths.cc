@@ -35,23 +35,23 @@ void UnreadablePaths::note(int at, std::string_view name) {
   std::string path = (!root.empty() && whole.starts_with(root) ? whole.substr(root.size() - 1) : "?/").append(name);
   if (name.empty() && path.size() > 1) path.pop_back();
   path = escape_invalid_utf8(path);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (paths_.size() < kPathsMax && paths_.insert(path).second) spdlog::warn("unreadable path={:?}", path);
 }
 
 std::vector<std::string> UnreadablePaths::list() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {paths_.begin(), paths_.end()};
 }
 
 bool UnreadablePaths::are_directories_readable() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   ++waiting_calls_;
   if (!is_walking_ && boottime_ms() >= verdict_ends_ms_) {
     const RootScope inherited;
     walker_ = std::jthread([this](const std::stop_token& stop) {
       const Verdict verdict = walk(stop);
-      const std::lock_guard done(mutex_);
+      const MutexLock done(mutex_);
       is_walking_ = false;
       was_readable_ = verdict.is_readable;
       verdict_ends_ms_ = boottime_ms() + kVerdictMinMs + kVerdictWalks * verdict.worked_us / 1000;
@@ -59,8 +59,8 @@ bool UnreadablePaths::are_directories_readable() {
     });
     is_walking_ = true;
   }
-  const bool has_ended =
-      walked_.wait_for(lock, std::chrono::milliseconds(kWalkWaitMs), [this] { return !is_walking_; });
+  const bool has_ended = walked_.wait_for(lock, std::chrono::milliseconds(kWalkWaitMs),
+                                          [this]() REQUIRES(mutex_) { return !is_walking_; });
   --waiting_calls_;
   return has_ended && was_readable_;
 }

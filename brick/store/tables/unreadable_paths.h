@@ -1,14 +1,14 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
 #include <set>
 #include <string>
 #include <string_view>
 #include <thread>
 #include <vector>
+
+#include "brick/base/mutex.h"
 
 namespace voldfs {
 class Pacer;
@@ -49,12 +49,13 @@ class UnreadablePaths {
   const int root_;
   Pacer* pacer_ = nullptr;
   std::atomic<uint32_t> waiting_calls_ = 0;
-  mutable std::mutex mutex_;  // a leaf
-  std::condition_variable walked_;
-  std::set<std::string> paths_;  // guarded by mutex_, as all below
-  bool is_walking_ = false, was_readable_ = false;
-  int64_t verdict_ends_ms_ = 0;
-  std::jthread walker_;
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  ConditionVariable walked_;
+  std::set<std::string> paths_ GUARDED_BY(mutex_);
+  bool is_walking_ GUARDED_BY(mutex_) = false, was_readable_ GUARDED_BY(mutex_) = false;
+  int64_t verdict_ends_ms_ GUARDED_BY(mutex_) = 0;
+  std::jthread walker_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::store

@@ -5,11 +5,11 @@
 
 #include <array>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <tuple>
 
+#include "brick/base/mutex.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/attributes/xattr.h"
@@ -24,9 +24,10 @@ struct SavedTimes {
 };
 static_assert(sizeof(SavedTimes) == 24);
 
-// Keeps a release from coming between the reading of a ctime and its saving, which would hide a user's change. A leaf.
-std::mutex& saving_mutex(ino_t inode) {
-  static std::array<std::mutex, 64> mutexes;
+// Keeps a release from coming between the reading of a ctime and its saving, which would hide a user's change. It is
+// held across calls of the disk, so the disk's locks come after it.
+Mutex<LockLevel::kUnordered>& saving_mutex(ino_t inode) {
+  static std::array<Mutex<LockLevel::kUnordered>, 64> mutexes;
   return mutexes[inode % mutexes.size()];
 }
 
@@ -40,7 +41,7 @@ std::optional<SavedTimes> read_saved_times(int at, const char* name) {
 Result<void> save_times(int dir) {
   struct stat now {};
   if (::fstat(dir, &now) != 0) return fail_errno();
-  const std::lock_guard lock(saving_mutex(now.st_ino));
+  const MutexLock lock(saving_mutex(now.st_ino));
   if (::fstat(dir, &now) != 0) return fail_errno();
   now.st_ctim = disk().reported_ctime(dir, "", now.st_ctim);
   const SavedTimes saved{now.st_ctim.tv_sec, now.st_mtim.tv_sec, static_cast<uint32_t>(now.st_ctim.tv_nsec),
@@ -53,7 +54,7 @@ Result<void> save_times(int dir) {
 Result<void> drop_saved_times(int dir) {
   struct stat now {};
   if (::fstat(dir, &now) != 0) return fail_errno();
-  const std::lock_guard lock(saving_mutex(now.st_ino));
+  const MutexLock lock(saving_mutex(now.st_ino));
   const RootScope scope;
   const auto removed = remove_xattr(dir, kXattrCtime);
   return removed || removed.error().code == ENODATA ? Result<void>() : removed;

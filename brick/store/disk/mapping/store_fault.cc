@@ -10,6 +10,7 @@
 #include <mutex>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/calls/disk.h"
 
@@ -30,8 +31,9 @@ struct GuardedMapping {
 // The signal is raised by a plain store of the thread that handles it, never inside of a library call or under this
 // mutex. So the handler may lock and log.
 struct GuardedMappings {
-  std::mutex mutex;
-  std::map<const void*, GuardedMapping> by_address;  // guarded by mutex
+  // It may be taken under any lock, because any store can raise the signal. The disk's locks come after it.
+  Mutex<LockLevel::kUnordered> mutex;
+  std::map<const void*, GuardedMapping> by_address GUARDED_BY(mutex);
   std::atomic<bool> has_private = false;
   struct sigaction former {};
 };
@@ -52,7 +54,7 @@ void remove_mapped_file(GuardedMapping& mapping) {
 GuardedMapping* find_private(const void* memory) {
   GuardedMappings& all = guarded_mappings();
   if (!all.has_private.load()) return nullptr;
-  const std::lock_guard lock(all.mutex);
+  const MutexLock lock(all.mutex);
   const auto found = all.by_address.find(memory);
   return found != all.by_address.end() && found->second.is_private ? &found->second : nullptr;
 }
@@ -61,7 +63,7 @@ GuardedMapping* find_private(const void* memory) {
 bool make_private(void* address) {
   thread_local const void* last_address = nullptr;
   GuardedMappings& all = guarded_mappings();
-  const std::lock_guard lock(all.mutex);
+  const MutexLock lock(all.mutex);
   auto found = all.by_address.upper_bound(address);
   if (found == all.by_address.begin()) return false;
   auto& [memory, mapping] = *--found;
@@ -99,8 +101,9 @@ Result<void> guard_mapping(int dir, const char* name, void* memory, size_t bytes
   });
   unique_fd file(::openat(dir, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
   if (!file) return fail_errno();
-  const std::lock_guard lock(guarded_mappings().mutex);
-  GuardedMapping& mapping = guarded_mappings().by_address[memory];
+  GuardedMappings& all = guarded_mappings();
+  const MutexLock lock(all.mutex);
+  GuardedMapping& mapping = all.by_address[memory];
   mapping.dir = dir;
   mapping.name = name;
   mapping.bytes = bytes;
@@ -110,8 +113,9 @@ Result<void> guard_mapping(int dir, const char* name, void* memory, size_t bytes
 }
 
 void unguard_mapping(void* memory) {
-  const std::lock_guard lock(guarded_mappings().mutex);
-  guarded_mappings().by_address.erase(memory);
+  GuardedMappings& all = guarded_mappings();
+  const MutexLock lock(all.mutex);
+  all.by_address.erase(memory);
 }
 
 bool has_become_private(const void* memory) { return find_private(memory) != nullptr; }

@@ -173,43 +173,43 @@ Explained<void> BrickDirectory::load_map() {
 }
 
 std::string BrickDirectory::map() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   return map_.text;
 }
 
 bool BrickDirectory::is_volume_started() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   return map_.is_started;
 }
 
 uint64_t BrickDirectory::map_version() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   return map_.version;
 }
 
 std::map<std::string, std::string> BrickDirectory::map_options() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   return map_.options;
 }
 
 MapDocument BrickDirectory::map_document() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   return map_;
 }
 
 uint16_t BrickDirectory::ordinal_of(const Id& brick) const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   const MapDocument::Brick* found = map_.brick(brick);
   return found != nullptr ? found->ordinal : 0;
 }
 
 MapDocument::Moves BrickDirectory::moves() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   return map_.moves;
 }
 
 std::vector<ReplicaEntry> BrickDirectory::replicas() const {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   const MapDocument::Brick* const own = map_.brick(identity_.brick);
   return own != nullptr ? own->replicas : std::vector<ReplicaEntry>();
 }
@@ -245,7 +245,7 @@ void BrickDirectory::apply_write_protection(const MapDocument& map) {
 Result<void> BrickDirectory::put_map(std::string_view document) {
   auto found = MapDocument::parse(document);
   if (!found) return fail(EINVAL);
-  const std::lock_guard putting(put_mutex_);
+  const MutexLock putting(put_mutex_);
   switch (map_.order_of(*found)) {
     case MapOrder::kOtherVolume: return fail(EINVAL);
     case MapOrder::kOlder:
@@ -260,7 +260,7 @@ Result<void> BrickDirectory::put_map(std::string_view document) {
   if (auto noted = lock_out_older_programs(*found); !noted) return noted;
   if (auto written = write_small_file(dot_.get(), "map.json", document, 0600); !written) return written;
   apply_write_protection(*found);  // before the status shows the map's version, for which `volume set` waits
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   map_ = std::move(*found);
   heed_options();
   ++maps_taken_;

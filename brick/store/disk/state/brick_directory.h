@@ -5,12 +5,12 @@
 #include <ctime>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/clock.h"
 #include "brick/base/disk/pacer.h"
 #include "brick/base/disk/write_protection.h"
@@ -89,9 +89,12 @@ class BrickDirectory {
   std::vector<uint8_t> secret_, handle_key_;
 
   // A new map is on the disk before anybody hears of it, which may take seconds: put_map() alone waits for that.
-  std::mutex put_mutex_;  // taken before map_mutex_
-  mutable std::mutex map_mutex_;
-  MapDocument map_;  // read with either mutex held, changed with both
+  // put_mutex_ is taken before map_mutex_ and the locks of the disk and of WriteProtection.
+  Mutex<LockLevel::kUnordered> put_mutex_;
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> map_mutex_;
+  // Reading requires put_mutex_ or map_mutex_, and writing requires both. GUARDED_BY cannot express that.
+  MapDocument map_;
   std::atomic<uint64_t> maps_taken_{1};
   std::atomic<uint32_t> min_free_percent_{1};
   std::atomic<bool> has_moves_{false}, has_snapshots_{false}, is_leaving_{false}, is_only_brick_{false};

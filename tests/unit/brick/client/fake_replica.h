@@ -5,11 +5,11 @@
 
 #include <algorithm>
 #include <atomic>
-#include <mutex>
 #include <optional>
 #include <thread>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/client/brick_client.h"
 #include "brick/wire/frame.h"
 #include "brick/wire/proof.h"
@@ -35,7 +35,7 @@ class FakeReplica {
     EXPECT_EQ(::listen(listener_.socket.get(), SOMAXCONN), 0);
     acceptor_ = std::jthread([this] {
       while (unique_fd socket{::accept4(listener_.socket.get(), nullptr, nullptr, SOCK_CLOEXEC)}) {
-        const std::lock_guard lock(mutex_);
+        const MutexLock lock(mutex_);
         threads_.emplace_back([this, fd = socket.get()] { serve(fd); });
         sockets_.push_back(std::move(socket));
       }
@@ -46,12 +46,12 @@ class FakeReplica {
   uint16_t port() const { return listener_.port; }
   ReplicaAddress address() const { return {id_, "127.0.0.1", port(), ""}; }
   void set(const Role& role) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     role_ = role;
   }
   void lead(uint64_t term) { set({.term = term, .is_primary = true, .serves = true}); }
   void close_connections() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const unique_fd& socket : sockets_) ::shutdown(socket.get(), SHUT_RDWR);
   }
   void kill() {
@@ -60,7 +60,7 @@ class FakeReplica {
     close_connections();
   }
   wire::RequestHeader last_request() const {  // of a slot
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return last_request_;
   }
 
@@ -72,7 +72,7 @@ class FakeReplica {
     wire::HelloBody hello{};
     for (wire::RequestHeader header{}; ::recv(fd, &header, sizeof header, MSG_WAITALL) == sizeof header;) {
       const auto op = static_cast<wire::Op>(header.op);
-      std::unique_lock lock(mutex_);
+      MutexLock lock(mutex_);
       const Role role = role_;
       if (hello.kind == wire::ConnectionKind::kRequests && op != wire::Op::kAuth) last_request_ = header;
       lock.unlock();
@@ -119,11 +119,12 @@ class FakeReplica {
 
   const Id id_ = Id::random();
   const test::Loopback listener_ = test::bind_loopback();
-  mutable std::mutex mutex_;  // guards the next four
-  Role role_;
-  wire::RequestHeader last_request_{};
-  std::vector<unique_fd> sockets_;
-  std::vector<std::jthread> threads_;
+  // No other lock is taken while it is held.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  Role role_ GUARDED_BY(mutex_);
+  wire::RequestHeader last_request_ GUARDED_BY(mutex_){};
+  std::vector<unique_fd> sockets_ GUARDED_BY(mutex_);
+  std::vector<std::jthread> threads_ GUARDED_BY(mutex_);
   std::jthread acceptor_;
 };
 

@@ -9,10 +9,10 @@
 #include <atomic>
 #include <functional>
 #include <list>
-#include <mutex>
 #include <string>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "tests/lib/loopback.h"
 #include "tests/unit/brick/server/raw_frames.h"
 
@@ -50,7 +50,7 @@ class Relay {
   uint16_t port() const { return listener_.port; }
   int connections() const { return connections_; }
   void set_edit(Edit edit) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     edit_ = std::move(edit);
   }
   // Changes one byte of the next piece that goes this way and is long enough.
@@ -60,11 +60,11 @@ class Relay {
     });
   }
   std::string seen(Direction direction) const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return seen_[direction];
   }
   size_t pieces(Direction direction) const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return pieces_[direction];
   }
 
@@ -81,7 +81,7 @@ class Relay {
       if (size <= 0) return;
       std::string piece(room.data(), static_cast<size_t>(size));
       {
-        const std::lock_guard lock(mutex_);
+        const MutexLock lock(mutex_);
         seen_[direction] += piece;
         ++pieces_[direction];
         if (edit_) edit_(direction, offsets[direction], piece);
@@ -92,10 +92,11 @@ class Relay {
   }
 
   const test::Loopback listener_ = test::bind_loopback();
-  mutable std::mutex mutex_;  // guards the next three
-  Edit edit_;
-  std::array<std::string, 2> seen_;
-  std::array<size_t, 2> pieces_{};
+  // It is held while edit_ is called.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  Edit edit_ GUARDED_BY(mutex_);
+  std::array<std::string, 2> seen_ GUARDED_BY(mutex_);
+  std::array<size_t, 2> pieces_ GUARDED_BY(mutex_){};
   std::atomic<int> connections_{0};
   std::jthread acceptor_;
 };

@@ -1,3 +1,4 @@
+#include "brick/base/mutex.h"
 #include "fuse/coherence/kernel_names.h"
 
 #include <gtest/gtest.h>
@@ -5,7 +6,6 @@
 #include <atomic>
 #include <future>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
@@ -25,7 +25,7 @@ class KernelNamesTest : public testing::Test {
   void start(bool can_expire = true) {
     kernel_.on_entry = [this](uint64_t dir, const std::string& name, Kernel::Entry how) -> Result<void> {
       if (dir == node_number(nullptr, *locked_)) unlocked_.wait();
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       sent_.push_back((how == Kernel::Entry::kDrop ? "drop " : "expire ") + name);
       sent_at_ = kernel_ms();
       return error_ == 0 ? Result<void>() : fail(error_.load());
@@ -50,7 +50,7 @@ class KernelNamesTest : public testing::Test {
     return test::eventually([this] { return completed_ == 1; });
   }
   Sent sent() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return sent_;
   }
   static dht::NodePtr node(wire::ObjectType type) { return std::make_shared<dht::Node>(Id::random(), type); }
@@ -63,8 +63,9 @@ class KernelNamesTest : public testing::Test {
   std::atomic<int> error_ = 0, completed_ = 0;
   std::atomic<bool> may_wait_ = true;
   std::atomic<int64_t> done_at_ = 0, sent_at_ = 0;
-  std::mutex mutex_;
-  Sent sent_;
+  // No other lock is taken while it is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  Sent sent_ GUARDED_BY(mutex_);
   std::unique_ptr<KernelNames> names_;
 };
 
