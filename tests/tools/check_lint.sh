@@ -1,5 +1,6 @@
 #!/bin/bash
-# check_lint.sh SOURCE BUILD: tools/lint tells new files from released ones, in a repository without history.
+# check_lint.sh SOURCE BUILD: tools/lint tells new files from released ones, in a repository without history, and
+# refuses plain mutexes in the new ones.
 # shellcheck source=tests/lib/check.sh
 . "$(dirname "$0")/../lib/check.sh"
 cd "$work"
@@ -67,5 +68,48 @@ touch fuse/d.cc
 expect_changed "a header has changed, and a file is new" "$tree" fuse/{a.h,b.cc,d.cc}
 touch fuse/.clang-tidy
 expect_changed "the settings have changed" "$tree" fuse/{a.h,b.cc,c.cc,d.cc}
+
+# The remaining cases run the checks. Only that of the mutexes is under test, so nothing is installed and the linters are stubs.
+rm tools/[a-e] tools/{f.py,g.sh,h.js}
+echo 'install() { :; }' >>tools/dev/debian-source
+mkdir -p "$work/stubs" brick/base
+ln -s /bin/true "$work/stubs/clang-format"
+PATH=$work/stubs:$PATH
+
+expect_mutex() { # MESSAGE OPTION
+	! tools/lint "$2" >/dev/null 2>"$work/said" || fail "tools/lint $2 accepts '$(<fuse/c.cc)'"
+	grep -q "^$1. Use Mutex or SharedMutex from brick/base/mutex.h" "$work/said" || fail "'$(<"$work/said")' lacks '$1'"
+}
+
+echo 'std::mutex mutex;' | tee dht/cache/old.cc >brick/base/mutex.h
+cat >fuse/c.cc <<'END'
+#include <mutex>
+Mutex<LockLevel::kLeaf> checked;  // not a std::mutex
+/* std::mutex
+   std::shared_mutex */
+const char *text = "a \" std::mutex", *raw = R"x(")
+std::mutex)x";
+std::mutex_like similar;
+std::mutex marked;  // plain mutex: a library requires this type
+END
+tools/lint --quick >"$work/said" 2>&1 || fail "a file without a plain mutex is refused: $(<"$work/said")"
+
+for type in mutex {shared,recursive,timed,shared_timed,recursive_timed}_mutex; do
+	printf '/* Two\nlines. */\nstd::unique_lock<std::%s> lock;\n' "$type" >fuse/c.cc
+	expect_mutex "fuse/c.cc:3: error: .* std::$type" --quick
+done
+while IFS= read -r line; do
+	echo "$line" >fuse/c.cc
+	expect_mutex "fuse/c.cc:1: error: .* std::mutex" --quick
+done <<'END'
+std::mutex without_reason;  // plain mutex:
+std::mutex not_a_comment; const char* text = "// plain mutex: a reason";
+const char* url = "http://host"; std::mutex after_slashes;
+char quote = '"'; std::mutex between_quotes; char other = '"';
+int one = 1'000; std::mutex between_numbers; int two = 2'000;
+/* one */ std::mutex between_comments; /* two */
+END
+git add .
+expect_mutex "fuse/c.cc:1: error: .* std::mutex" --since="$(git write-tree)"
 
 exit $failed
