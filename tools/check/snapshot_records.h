@@ -5,8 +5,8 @@
 
 namespace voldfs::check {
 
-// Checks the records of the layers that a sound snapshot needs: their form, and that the inodes exist which they rely
-// on. It reads no data.
+// Checks the records in the layers that an intact snapshot needs. Each record must be well formed, and the inodes that
+// it relies on must exist. The function reads no file data.
 Findings check_snapshot_records(const BrickScan& scan, const store::past::LayerSet& set);
 
 }  // namespace voldfs::check

@@ -21,7 +21,8 @@ Finding about_past(const BrickScan& scan, Severity severity, const char* kind, c
   return {severity, kind, scan.path, std::string(kPastPath) + name, sentence, false};
 }
 
-// Not by Layers::load(), which replaces a lost list. Before the first layer, a list may be half made.
+// This does not use Layers::load(), which would replace a lost list. Before the first layer exists, the list may be
+// incomplete.
 Result<past::LayerSet> read_layers(const BrickScan& scan) {
   past::LayerSet set;
   const auto listed = past::unless_absent(each_entry(scan.dot.get(), past::kFolder, [&set](const dirent& entry) {
@@ -56,12 +57,14 @@ Findings check_snapshots(const BrickScan& scan) {
   };
   for (const Snapshot& snapshot : set->list.snapshots) {
     if (!set->list.is_broken(snapshot.number)) expect_layer(scan, *set, snapshot, findings);
-    else note("snapshot-broken", snapshot.number, "belongs to the broken snapshot " + snapshot.name + ": delete that");
+    else
+      note("snapshot-broken", snapshot.number,
+           "belongs to the broken snapshot " + snapshot.name + ". Delete that snapshot");
   }
   for (const auto& layer : set->all) {
     if (set->list.find(layer->number) != nullptr) continue;
     note("snapshot-unlisted", layer->number,
-         set->list.is_deleted(layer->number) ? "belongs to a deleted snapshot, whose room is not yet freed"
+         set->list.is_deleted(layer->number) ? "belongs to a deleted snapshot, whose space has not been freed yet"
                                              : "belongs to a snapshot that was being taken");
   }
   return findings;
@@ -93,7 +96,7 @@ Findings check_snapshot_lists(const BricksByOrdinal& bricks) {
 bool has_sound_snapshots(const BricksByOrdinal& bricks) {
   return std::ranges::any_of(bricks, [](const auto& brick) {
     const auto set = read_layers(*brick.second);
-    return set ? !set->open().empty() : set.error().code != ENOENT && set.error().code != EBADMSG;
+    return set ? !set->active().empty() : set.error().code != ENOENT && set.error().code != EBADMSG;
   });
 }
 
@@ -102,7 +105,7 @@ uint32_t snapshots_broken_by_repair(const Finding& finding) {
   constexpr std::array kHarmless{"index", "subdirectories", "secret", "map",      "open",
                                  "tmp",   "transaction",    "volume", "ring",     "layout",
                                  "mover", "unreadable",     "gone",   "outdated", "replica"};
-  // The bricks settle what is pending, and keep records of that.
+  // The bricks complete pending operations themselves, and write snapshot records when they do.
   if (finding.severity != Severity::kError || finding.repaired || std::ranges::count(kHarmless, finding.kind) != 0)
     return 0;
   if (!finding.path.starts_with(kPastPath)) return finding.kind == "repair" ? 0 : kAllSnapshots;

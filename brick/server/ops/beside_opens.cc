@@ -5,7 +5,7 @@
 
 #include "brick/server/ops/keeping_rules.h"
 #include "brick/store/entry/object.h"
-#include "brick/store/past/pieces.h"
+#include "brick/store/past/chunks.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::server {
@@ -17,21 +17,22 @@ bool may_be_beside(const ServerState& server, const Id& file) {
 
 bool allows_writable_mapping(uint32_t flags) { return (flags & O_ACCMODE) == O_RDWR; }
 
-Result<void> keep_whole_file(ServerState& server, int fd, const Id& id) {
+Result<void> save_whole_file(ServerState& server, int fd, const Id& id) {
   struct stat status {};
   if (::fstat(fd, &status) != 0) return fail_errno();
   const store::past::KeepingScope scope(keeping_rules(server, /*may_refuse=*/true));
   const store::DiskScope below(&server.past.disk);
-  store::past::Loss loss{.fd = fd, .id = id, .end = static_cast<uint64_t>(status.st_size), .erases = true};
-  if (auto fits = check_room_for_erasure(server.past, loss); !fits) return fits;
-  // A store can fill a hole, so holes are kept too, and also those that a truncation has cut off since.
-  loss.erases = false, loss.end = UINT64_MAX;
-  while (loss.begin < loss.end) {
+  store::past::ChangedRange range{
+      .fd = fd, .id = id, .end = static_cast<uint64_t>(status.st_size), .deallocates = true};
+  if (auto fits = check_space_for_deallocation(server.past, range); !fits) return fits;
+  // A store can fill a hole, so holes are saved too, including those that a truncation has cut off since the snapshot.
+  range.deallocates = false, range.end = UINT64_MAX;
+  while (range.begin < range.end) {
     if (server.stopping) return fail(wire::kGrace);
     const SnapshotGate::Pass pass(server.snapshot_gate);
-    const auto next = keep_first_span(server.past, loss);
+    const auto next = save_first_span(server.past, range);
     if (!next) return fail(next.error());
-    loss.begin = *next;
+    range.begin = *next;
   }
   return {};
 }
@@ -48,17 +49,17 @@ MappableOpen::MappableOpen(ServerState& server, const wire::RequestView& request
 }
 
 MappableOpen::~MappableOpen() {
-  if (file_) server_.pins.remove(file_->id, O_WRONLY, /*released=*/true);  // nothing was mapped under this pin
+  if (file_) server_.pins.remove(file_->id, O_WRONLY, /*released=*/true);  // Nothing was mapped under this pin.
 }
 
 int MappableOpen::keep_file(const Session& session) {
   if (!file_ || server_.access.is_read_only()) return 0;
-  // A snapshot that has got past its last look at the pins opens its layer first.
+  // If a snapshot has already passed its last check of the pins, wait until it has created its layer.
   static_cast<void>(SnapshotGate::Pass(server_.snapshot_gate));
   if (!server_.past.layers.is_keeping()) return 0;
   const auto file = store::find_file(server_.store, session.id(), *file_, 0, O_RDONLY);
-  const auto kept = file ? keep_whole_file(server_, file->fd(), file_->id) : fail(file.error());
-  return kept ? 0 : kept.error().code;
+  const auto saved = file ? save_whole_file(server_, file->fd(), file_->id) : fail(file.error());
+  return saved ? 0 : saved.error().code;
 }
 
 bool count_if_beside(ServerState& server, const wire::ObjectRef& file, store::OpenFile& open) {

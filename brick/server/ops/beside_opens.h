@@ -5,13 +5,18 @@
 #include "brick/server/state/server_state.h"
 #include "brick/store/tables/open_files.h"
 
-// A descriptor that was handed out for reading may outlast the volume's first snapshot, and the kernel cannot give it
-// back. It also maps every further open of that mount by way of the descriptor. Such an open is *beside* it. Its reads
-// and writes come to the brick, but its stores into a shared mapping do not.
+// Protects snapshots from writes through shared mappings, which the brick cannot see.
+//
+// With passthrough, a brick passes a descriptor of a file to a mount on the same server, and the kernel then accesses
+// the file directly. A descriptor that was passed for reading may still be in use after the volume's first snapshot,
+// because the kernel cannot give it back. The kernel also uses that descriptor to map every further open of the file on
+// that mount. Such an open is said to be *beside* the descriptor. Its reads and writes reach the brick as requests, but
+// its stores into a shared mapping do not.
 namespace voldfs::server {
 
-// Lives while a request runs. It does nothing unless the request opens a file beside a descriptor, in a way that allows
-// a writable mapping. Then it pins the file, which holds off further snapshots. The request's thread.
+// Exists while a request runs, on the request's thread. It does nothing unless the request opens a file beside a passed
+// descriptor, in a mode that allows a writable mapping. In that case it pins the file, which prevents further
+// snapshots.
 class MappableOpen {
  public:
   MappableOpen(ServerState& server, const wire::RequestView& request);
@@ -19,8 +24,9 @@ class MappableOpen {
   MappableOpen(const MappableOpen&) = delete;
   MappableOpen& operator=(const MappableOpen&) = delete;
 
-  // Copies all data of the file that the snapshots still share with it. Call it before the request takes its locks.
-  // Returns 0, or the status to refuse the request with. ENOSPC comes before the first copy.
+  // Saves all data of the file that the snapshots still share with it. Call it before the request takes its locks.
+  // Returns 0, or the status with which to refuse the request. If the data does not fit, it returns ENOSPC before it
+  // copies anything.
   int keep_file(const Session& session);
 
  private:
@@ -28,10 +34,11 @@ class MappableOpen {
   std::optional<wire::ObjectRef> file_;
 };
 
-// Counts an open that has got no descriptor among the pins, if it may be beside one. It then keeps that descriptor in
-// the kernel. Returns whether it pins the file.
+// Call for an open that was not passed a descriptor. If the open may be beside one, the function adds it to the
+// server's pins, because the open keeps that descriptor alive in the kernel. Returns whether the open pins the file.
 bool count_if_beside(ServerState& server, const wire::ObjectRef& file, store::OpenFile& open);
-// Undoes that, and closes the brick's descriptor of the open. Does nothing for an open that was not counted.
+// Undoes count_if_beside(), and closes the brick's descriptor of the open. Does nothing for an open that was not
+// counted.
 void uncount_beside(ServerState& server, std::shared_ptr<store::OpenFile> closed);
 
 }  // namespace voldfs::server

@@ -3,23 +3,31 @@
 #include "brick/server/state/server_state.h"
 #include "brick/store/past/past.h"
 
-// Where requests meet snapshots (docs/design/snapshots.md).
+// Decides how a request interacts with snapshots: whether it must wait while a snapshot is taken, and how much disk
+// space copy on write ("keeping") may use for it. See docs/design/snapshots.md.
 namespace voldfs::server {
 
-// Whether the request needs a SnapshotGate::Pass. A mover's steps show only after its commit, which takes its own.
+// Returns whether the request needs a SnapshotGate::Pass, because a snapshot could show its effect. The steps of a
+// rebalance become visible only after its commit, which takes a pass itself.
 bool may_show_in_snapshot(const wire::OpInfo& operation);
 
-// Whether nothing has been promised that the request's failure would break.
+// Returns whether the request may be refused for lack of snapshot space. That is so unless it continues an operation
+// that has already been promised to complete.
 bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client);
+
+// Returns the space limits for a request's KeepingScope. `may_refuse` is the result of may_refuse_for_snapshot(), and
+// `is_move` is true for a step of a rebalance.
 store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move = false);
 
-// The most bytes of pieces that one mount's gathered writes to this file can need.
+// Returns an upper limit for the bytes of saved chunks ("pieces") that one mount's gathered writes to this file can
+// require.
 uint64_t pieces_of_gathered(ServerState& server, const Id& file);
-// How many records the steps of movers may still make here. UINT64_MAX: no snapshot needs any.
-Result<uint64_t> room_for_mover(const ServerState& server);
+// Returns how many snapshot records a rebalance may still create on this brick, or UINT64_MAX if no snapshot needs any.
+Result<uint64_t> record_budget_for_mover(const ServerState& server);
 
-// Call before the request takes its locks. Keeps what it will cut off or punch. Returns 0, or the status to refuse it
-// with: ENOSPC, or kHeld if more is left after a slice of time.
+// Saves the data that the request will truncate or punch out. Call it before the request takes its locks. Returns 0, or
+// the status with which to refuse the request: ENOSPC, or wire::kHeld if the time slice ended before everything was
+// saved, in which case the client repeats the request.
 int prepare_keeping(ServerState& server, const Session& session, const wire::RequestView& request,
                     wire::ReplyBuilder& reply);
 

@@ -150,7 +150,9 @@ Result<void> step_leftovers(StepCall& call) {
 }
 
 Result<void> step_room_get(StepCall& call) {
-  return room_for_mover(call.server).map([&](uint64_t room) { wire::append_bytes(call.output, wire::bytes_of(room)); });
+  return record_budget_for_mover(call.server).map([&](uint64_t room) {
+    wire::append_bytes(call.output, wire::bytes_of(room));
+  });
 }
 
 Result<void> step_confirm(StepCall&) { return {}; }

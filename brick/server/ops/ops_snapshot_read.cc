@@ -2,15 +2,15 @@
 #include "brick/server/state/server_state.h"
 #include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/listings.h"
-#include "brick/store/past/view.h"
+#include "brick/store/past/snapshot_view.h"
 
 namespace voldfs::server {
 namespace {
 
-using store::past::View;
+using store::past::SnapshotView;
 
-// Adds what spares a diff the search for a file's names.
-Result<void> trace_file(const View& view, uint32_t until, wire::SnapshotEntry& file) {
+// Adds the file's saved handle, and whether it was removed, so that a diff need not search for the file's names.
+Result<void> trace_file(const SnapshotView& view, uint32_t until, wire::SnapshotEntry& file) {
   const auto handle = view.recorded_handle(file.object.id);
   const auto is_removed = until != 0 ? view.is_removed_by(file.object.id, until) : false;
   if (!handle || !is_removed) return fail(handle ? is_removed.error() : handle.error());
@@ -19,9 +19,10 @@ Result<void> trace_file(const View& view, uint32_t until, wire::SnapshotEntry& f
   return {};
 }
 
-Result<void> tell_past_state(Call& call, const View& view, const store::past::Subject& subject, uint32_t until) {
+Result<void> reply_with_state(Call& call, const SnapshotView& view, const store::past::ObjectLocator& subject,
+                              uint32_t until) {
   auto state = view.state(subject);
-  auto entry = state ? View::describe(subject.ref.id, *state) : fail(state.error());
+  auto entry = state ? SnapshotView::describe(subject.ref.id, *state) : fail(state.error());
   if (!entry) return fail(entry.error());
   if (subject.dir.is_none() && entry->type != wire::ObjectType::kDirectory)
     if (auto traced = trace_file(view, until, *entry); !traced) return traced;
@@ -31,7 +32,7 @@ Result<void> tell_past_state(Call& call, const View& view, const store::past::Su
   return {};
 }
 
-Result<void> tell_past_entries(Call& call, const View& view, const Id& dir) {
+Result<void> reply_with_entries(Call& call, const SnapshotView& view, const Id& dir) {
   const std::vector<std::string_view> names = wire::split_texts(call.request.data);
   if (names.size() > wire::kSnapshotLookupsMax) return fail(EPROTO);
   for (const std::string_view name : names) {
@@ -56,7 +57,7 @@ Result<void> take_open_names(store::past::NameHints& hints, std::span<const std:
 }
 
 template <class Items>
-Result<void> tell_page(Call& call, const Result<store::past::Page<Items>>& page) {
+Result<void> reply_with_page(Call& call, const Result<store::past::Page<Items>>& page) {
   if (!page) return fail(page.error());
   call.reply.set_body(wire::SnapshotPage{page->has_more});
   for (const auto& item : page->items) {
@@ -66,22 +67,22 @@ Result<void> tell_page(Call& call, const Result<store::past::Page<Items>>& page)
   return {};
 }
 
-Result<void> answer_snapshot_query(Call& call, const View& view, wire::SnapshotReadBody body) {
+Result<void> answer_snapshot_query(Call& call, const SnapshotView& view, wire::SnapshotReadBody body) {
   using enum wire::SnapshotQuery;
   store::past::Past& past = call.server->past;
-  const store::past::Subject subject{body.object, body.dir, std::string(call.request.name)};
+  const store::past::ObjectLocator subject{body.object, body.dir, std::string(call.request.name)};
   const bool names_object = body.query == kStat || body.query == kRead || body.query == kNextData;
   if (names_object && (body.object.id.is_none() || store::is_kept_id(body.object.id))) return fail(EINVAL);
   if (auto valid = names_object && !body.dir.is_none() ? wire::check_name(subject.name) : Result<void>(); !valid)
     return valid;
   switch (body.query) {
-    case kStat: return tell_past_state(call, view, subject, body.until);
-    case kLookup: return tell_past_entries(call, view, body.dir);
-    case kNames: return tell_page(call, list_names(past, call.store.directories(), body, subject.name));
-    case kChanges: return tell_page(call, list_changes(past, body));
+    case kStat: return reply_with_state(call, view, subject, body.until);
+    case kLookup: return reply_with_entries(call, view, body.dir);
+    case kNames: return reply_with_page(call, list_names(past, call.store.directories(), body, subject.name));
+    case kChanges: return reply_with_page(call, list_changes(past, body));
     case kChangedRanges:
-      if (body.until == 0) body.until = UINT32_MAX;  // the present
-      return tell_page(call, list_changed_ranges(past, body));
+      if (body.until == 0) body.until = UINT32_MAX;  // Compare with the live file.
+      return reply_with_page(call, list_changed_ranges(past, body));
     case kRead:
       call.reply.data.resize(body.size);
       return view.read(subject, body.offset, call.reply.data).map([&](size_t size) { call.reply.data.resize(size); });
@@ -96,7 +97,7 @@ Result<void> answer_snapshot_query(Call& call, const View& view, wire::SnapshotR
 }  // namespace
 
 void tell_snapshot_list(Call& call) {
-  const std::string list = call.server->past.layers.now()->list.to_json();
+  const std::string list = call.server->past.layers.current()->list.to_json();
   wire::append_bytes(call.reply.data, std::as_bytes(std::span(list)));
 }
 
@@ -105,14 +106,16 @@ Result<void> op_snapshot_read(Call& call) {
   if (!body) return fail(body.error());
   const bool is_ordered = body->until == 0 || body->until > body->snapshot;
   if (call.server == nullptr || body->size > wire::kDataMax || !is_ordered) return fail(EINVAL);
-  call.server->snapshot_uses.note(*body, call.server->past.layers.now()->list);
+  call.server->snapshot_uses.note(*body, call.server->past.layers.current()->list);
   if (body->query == wire::SnapshotQuery::kList) {
     tell_snapshot_list(call);
     return {};
   }
   if (body->query == wire::SnapshotQuery::kOpenNames)
     return take_open_names(call.server->past.name_hints, call.request.data);
-  const auto view_of = [&](uint32_t number) { return View(call.server->past, call.store.directories(), number); };
+  const auto view_of = [&](uint32_t number) {
+    return SnapshotView(call.server->past, call.store.directories(), number);
+  };
   const auto answered = answer_snapshot_query(call, view_of(body->snapshot), *body);
   auto done = view_of(body->snapshot).check();
   if (done && body->until != 0) done = view_of(body->until).check();

@@ -6,7 +6,7 @@ namespace voldfs::server {
 namespace {
 
 constexpr size_t kReservedIdsMax = 1024;
-// In the place of a UUID's version. No mount chooses it.
+// A reserved id has this value in the version field of its UUID. No mount chooses that version.
 constexpr uint8_t kReservedVersion = 9;
 
 bool is_reserved(const Id& id) { return id.bytes[6] >> 4 == kReservedVersion; }
@@ -21,10 +21,10 @@ Id random_in_bucket_of(const Id& proposed) {
 
 FileIds::FileIds(const store::past::Past& past) : past_(past), began_with_snapshots_(past.directory->has_snapshots()) {}
 
-// The bricks do not hear of the feature at the same time. By the first layer, all of them check placements. A brick
-// that is added later has no layer, but begins with the feature.
+// The bricks do not learn at the same time that snapshots are enabled, but all of them check placements by the time the
+// first layer exists. A brick that is added later has no layer, but starts with snapshots enabled.
 bool FileIds::is_choosing() const {
-  const auto set = past_.layers.now();
+  const auto set = past_.layers.current();
   return began_with_snapshots_ || !set->all.empty() || set->list.next > 1;
 }
 

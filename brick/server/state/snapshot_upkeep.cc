@@ -33,13 +33,14 @@ void SnapshotUpkeep::run() {
       done = finished;
     const int error = done || done.error().code == EAGAIN || done.error().code == ECANCELED ? 0 : done.error().code;
     if (error_.exchange(error) != error && error != 0) spdlog::warn("snapshot_not_freed error={}", error);
-    static_cast<void>(past_.layers.save_usage());  // estimates, which a full disk may refuse
+    // These are estimates, so it does not matter if a full disk refuses them.
+    static_cast<void>(past_.layers.save_usage());
   } while (thread_.wait(kSnapshotUpkeepMs));
-  static_cast<void>(past_.layers.save_usage());  // likewise
+  static_cast<void>(past_.layers.save_usage());  // As above, a failure does not matter.
 }
 
 Result<void> SnapshotUpkeep::merge_deleted() {
-  const auto set = past_.layers.now();
+  const auto set = past_.layers.current();
   const std::stop_token stop = thread_.stop_token();
   Result<void> all;
   for (const auto& layer : set->all) {
@@ -57,7 +58,7 @@ Result<void> SnapshotUpkeep::merge_deleted() {
 }
 
 status::Snapshots SnapshotUpkeep::status() const {
-  const auto set = past_.layers.now();
+  const auto set = past_.layers.current();
   status::Snapshots out;
   out.scheduled_since = scheduled_since_s_;
   if (const int error = error_; error != 0) out.error = std::generic_category().message(error);

@@ -17,13 +17,15 @@ struct Past;
 
 namespace voldfs::server {
 
-// Frees the room of deleted snapshots, looks for missing layers, and reports. It has a thread only if the volume has
-// snapshots turned on. Any thread, unless said otherwise.
+// Does a brick's background work for snapshots. It frees the space of deleted snapshots, checks for missing layers, and
+// reports the status. It starts its thread only when snapshots are enabled for the volume. Any thread may call it,
+// unless a method says otherwise.
 class SnapshotUpkeep {
  public:
   SnapshotUpkeep(store::past::Past& past, store::Reserve& reserve) : past_(past), reserve_(reserve) {}
 
-  // These two are for one thread at a time.
+  // heed_map() applies the current volume map, and starts the thread if necessary. Only one thread at a time may call
+  // heed_map() or stop().
   void heed_map();
   void stop() { thread_.join(); }
 
@@ -37,9 +39,9 @@ class SnapshotUpkeep {
   store::past::Past& past_;
   store::Reserve& reserve_;
   bool has_thread_ = false;
-  std::string schedule_;  // heed_map()'s
+  std::string schedule_;  // The schedule that heed_map() saw last.
   std::atomic<int64_t> scheduled_since_s_ = 0;
-  std::atomic<int> error_ = 0;  // of the last round
+  std::atomic<int> error_ = 0;  // The errno of the last round, or 0.
   BackgroundThread thread_;
 };
 

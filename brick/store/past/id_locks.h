@@ -9,12 +9,23 @@
 
 namespace voldfs::store::past {
 
-// Locks by id, and lets a reader do without the lock as long as nobody takes it. Any thread.
+// A set of exclusive locks, one for each 128-bit id, with optimistic reads. The snapshot store uses it mainly to
+// protect the records of an inode, by the inode's id.
+//
+// A writer creates a Guard for all the ids that its change involves. A reader calls read(), which normally takes no
+// lock, so that reading a snapshot does not delay changes of the live files. As in a seqlock, the reader compares a
+// version counter before and after its work, and repeats the work if a writer intervened.
+//
+// Only the ids that are currently locked are stored, so no memory is needed for each inode. The locks are not
+// recursive. Any thread may use the class.
 class IdLocks {
  public:
-  using Ids = std::array<Id, 4>;  // some may be none, or equal
+  // The ids that one Guard locks. A rename needs the most: two directories and two inodes. Unused elements are none
+  // (all zeros), and duplicates are allowed.
+  using Ids = std::array<Id, 4>;
 
-  // Takes all of its ids at once, so two of these cannot deadlock.
+  // Holds the locks of some ids for its lifetime. The constructor waits until all of them are free and then takes them
+  // together, so two threads that each hold one Guard cannot deadlock.
   class [[nodiscard]] Guard {
    public:
     Guard(IdLocks& locks, const Ids& ids) : locks_(locks), ids_(ids) { locks_.lock(ids_); }
@@ -27,7 +38,10 @@ class IdLocks {
     const Ids ids_;
   };
 
-  // Returns what `read` would under the id's lock. That is taken only for a second run, which finds the caches warm.
+  // Calls `read`, and returns a result that is the same as if the id had been locked during the call. The first call
+  // runs without the lock. If a writer may have locked the id meanwhile, that result is discarded and `read` runs again
+  // under the lock, which is short because the caches are warm by then. So `read` must be safe to repeat, and must
+  // tolerate inconsistent data. The calling thread must not hold the id's lock.
   template <class Read>
   auto read(const Id& id, const Read& read) {
     const uint64_t before = version_when_free(id);
@@ -38,10 +52,12 @@ class IdLocks {
   }
 
  private:
+  // Ids share this many version counters, by hash. A collision only causes an unnecessary second read.
   static constexpr size_t kVersions = 1024;
 
   bool is_held(const Id& id) const REQUIRES(mutex_) { return std::ranges::find(held_, id) != held_.end(); }
 
+  // Waits until the id is not locked, and returns its version.
   uint64_t version_when_free(const Id& id) {
     MutexLock lock(mutex_);
     while (is_held(id)) unlocked_.wait(lock);
@@ -66,7 +82,9 @@ class IdLocks {
 
   Mutex<LockLevel::kLeaf> mutex_;
   ConditionVariable unlocked_;
-  std::vector<Id> held_ GUARDED_BY(mutex_);  // four for each thread at most
+  // The locked ids. There are at most four for each thread, so a linear search is fast enough.
+  std::vector<Id> held_ GUARDED_BY(mutex_);
+  // A counter is incremented whenever an id that hashes to it is locked.
   std::array<uint64_t, kVersions> versions_ GUARDED_BY(mutex_){};
 };
 

@@ -4,16 +4,16 @@
 #include <sys/uio.h>
 
 #include "brick/base/system_call.h"
-#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/past/recovery.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {
 namespace {
 
-using past::Keeper;
+using past::CopyOnWrite;
 using past::KeepingScope;
 using past::RecordKey;
 using past::result_of;
@@ -24,8 +24,9 @@ bool is_part_of_state(std::string_view xattr) {
   return !is_internal_xattr(xattr) || xattr == kXattrDir || xattr == kXattrName;
 }
 
-// Even a chown to the present owner takes privileges away.
-bool is_idle_chown(int at, const char* path, uid_t uid, gid_t gid) {
+// Returns whether the chown would change nothing. Even a chown to the current owner clears set-id bits and
+// capabilities.
+bool is_noop_chown(int at, const char* path, uid_t uid, gid_t gid) {
   struct stat now {};
   if (*path != '\0' || ::fstat(at, &now) != 0) return false;
   if ((uid != static_cast<uid_t>(-1) && uid != now.st_uid) || (gid != static_cast<gid_t>(-1) && gid != now.st_gid))
@@ -33,14 +34,14 @@ bool is_idle_chown(int at, const char* path, uid_t uid, gid_t gid) {
   return S_ISDIR(now.st_mode) || (!(now.st_mode & (S_ISUID | S_ISGID)) && !may_have_capability(at));
 }
 
-// Runs a change that takes the last name from the file at `lost`. If that frees more space than its records take, a
-// disk that is below the floor for records does not refuse it.
-Result<void> even_below_floor(const Keeper& keeper, const past::Entry& lost, const auto& change) {
+// Runs a change that removes the last name of the file at `lost`. If the change is refused because free space is below
+// the limit for records, but it would free more space than its records take, it is run again without the limit.
+Result<void> even_below_floor(const CopyOnWrite& cow, const past::DirEntry& lost, const auto& change) {
   const Result<void> done = change();
   struct stat file {};
   if (done != fail(ENOSPC) || lost.inode().is_none() ||
       ::fstatat(lost.dir, lost.name, &file, AT_SYMLINK_NOFOLLOW) != 0 ||
-      !keeper.need(lost.key()).value_or(past::Need()).is_outgrown_by(file))
+      !cow.save_status(lost.key()).value_or(past::SaveStatus()).removal_frees_space(file))
     return done;
   const KeepingScope below_floor({.is_move = KeepingScope::is_move()});
   return change();
@@ -57,23 +58,24 @@ Explained<void> KeepingDisk::attach(std::shared_ptr<BrickDirectory> directory) {
   });
 }
 
-// Succeeds if the change may go on: it is kept, or the snapshots are known to be broken. Only damage breaks
-// them. Any other failure, such as a full disk, is the change's own, which can be repeated.
-Result<void> KeepingDisk::or_give_up(const Result<void>& kept) {
-  if (kept || !kept.error().is_errno() || !past::is_lasting(kept.error(), past_->dot)) return kept;
+// Takes the result of saving, and succeeds if the change may go ahead. That is the case if the old version was saved,
+// or if the store is damaged and the snapshots have been marked as broken. Any other failure, such as a full disk, is
+// returned to the caller, who can try the change again.
+Result<void> KeepingDisk::or_mark_broken(const Result<void>& saved) {
+  if (saved || !saved.error().is_errno() || !past::is_permanent_error(saved.error(), past_->dot)) return saved;
   return inner_.vouch(past_->dot, past::kFolder, nullptr).and_then([&] {
-    return past_->layers.mark_broken(past_->layers.now()->newest(), kept.error());
+    return past_->layers.mark_broken(past_->layers.current()->newest(), saved.error());
   });
 }
 
 int KeepingDisk::create(int dir, const char* path, const Call& call) {
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
-  const auto entry = past::Entry::at(dir, path);
+  const auto entry = past::DirEntry::at(dir, path);
   if (!entry) return with_errno(entry.error());
-  Keeper keeper(*past_, {entry->parent});
-  const auto kept = or_give_up(keeper.keep_name(*entry));
-  return kept ? call() : with_errno(kept.error());
+  CopyOnWrite cow(*past_, {entry->parent});
+  const auto saved = or_mark_broken(cow.save_entry(*entry));
+  return saved ? call() : with_errno(saved.error());
 }
 
 // Only the brick's own files are opened with O_TRUNC.
@@ -98,46 +100,50 @@ int KeepingDisk::linkat(int from_dir, const char* from, int to_dir, const char* 
   if (!is_keeping()) return inner_.linkat(from_dir, from, to_dir, to, flags);
   const DiskScope below(&inner_);
   const auto id = past::find_id(from_dir, from);
-  const auto entry = id ? past::Entry::at(to_dir, to) : fail(id.error());
+  const auto entry = id ? past::DirEntry::at(to_dir, to) : fail(id.error());
   if (!entry) return with_errno(entry.error());
-  if (is_kept_id(*id)) return with_errno(Error(ENOENT));  // as for any file that has lost its last link
-  Keeper keeper(*past_, {entry->parent, *id});
-  const auto state = keeper.keep_state(RecordKey::file(*id), from_dir, from);
-  auto kept = or_give_up(state.and_then([&](auto) { return keeper.keep_name(*entry); }));
-  if (kept && !id->is_none()) kept = past_->records.before_name_change();
-  return kept ? inner_.linkat(from_dir, from, to_dir, to, flags) : with_errno(kept.error());
+  // link(2) fails like this for any file that has lost its last link.
+  if (is_kept_id(*id)) return with_errno(Error(ENOENT));
+  CopyOnWrite cow(*past_, {entry->parent, *id});
+  const auto state = cow.save_state(RecordKey::file(*id), from_dir, from);
+  auto saved = or_mark_broken(state.and_then([&](auto) { return cow.save_entry(*entry); }));
+  if (saved && !id->is_none()) saved = past_->records.before_name_change();
+  return saved ? inner_.linkat(from_dir, from, to_dir, to, flags) : with_errno(saved.error());
 }
 
-// Makes the call that takes the entry from its inode. `is_unlink`: it does nothing else.
-Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const Call& call, bool is_unlink) {
+// Runs `call`, which removes or replaces `entry`, and retains the entry's inode if a snapshot needs it. `is_unlink`
+// says that the call does nothing else, so a rename to the staging path can take its place.
+Result<void> KeepingDisk::remove(CopyOnWrite& cow, const past::DirEntry& entry, const Call& call, bool is_unlink) {
   const Id id = entry.inode();
   const auto run = [&] { return past_->records.before_name_change().and_then([&] { return result_of(call()); }); };
   if (id.is_none()) return run();
   struct stat inode {};
   if (::fstatat(entry.dir, entry.name, &inode, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
-  const bool lives_on = !entry.is_directory() && inode.st_nlink > 1;
+  const bool has_other_links = !entry.is_directory() && inode.st_nlink > 1;
   const bool is_nameless = entry.is_nameless(past_->dot);
-  if (lives_on && is_nameless) return run();
-  auto need = lives_on || entry.is_directory() ? keeper.keep_state(entry.key(), entry.dir, entry.name)
-                                               : keeper.need(entry.key());
-  if (is_nameless && need && need->is_old())
-    need = keeper.need_of_nameless(id).or_else([&](Error) { return keeper.need(entry.key()); });
-  if (!need || lives_on) return or_give_up(need ? keeper.keep_track(entry) : fail(need.error())).and_then(run);
-  if (!need->is_old() || entry.is_directory()) return run().map([&] { keeper.forget_if_new(entry.key()); });
+  if (has_other_links && is_nameless) return run();
+  auto status = has_other_links || entry.is_directory() ? cow.save_state(entry.key(), entry.dir, entry.name)
+                                                        : cow.save_status(entry.key());
+  if (is_nameless && status && status->is_in_snapshot())
+    status = cow.save_status_of_nameless(id).or_else([&](Error) { return cow.save_status(entry.key()); });
+  if (!status || has_other_links)
+    return or_mark_broken(status ? cow.save_location(entry) : fail(status.error())).and_then(run);
+  if (!status->is_in_snapshot() || entry.is_directory())
+    return run().map([&] { cow.drop_created_marker(entry.key()); });
 
-  const std::string transit = Keeper::transit_path(id, KeepingScope::is_move());
-  auto held = KeepingScope::check_room().and_then([&] { return past_->records.before_name_change(); });
+  const std::string staging = CopyOnWrite::staging_path(id, KeepingScope::is_move());
+  auto held = KeepingScope::check_space().and_then([&] { return past_->records.before_name_change(); });
   if (const RootScope root; held) {
-    held = result_of(is_unlink ? inner_.renameat(entry.dir, entry.name, past_->dot, transit.c_str())
-                               : inner_.linkat(entry.dir, entry.name, past_->dot, transit.c_str(), 0));
+    held = result_of(is_unlink ? inner_.renameat(entry.dir, entry.name, past_->dot, staging.c_str())
+                               : inner_.linkat(entry.dir, entry.name, past_->dot, staging.c_str(), 0));
   }
-  if (!held) return held.error().code == EPERM ? held : or_give_up(held).and_then(run);
+  if (!held) return held.error().code == EPERM ? held : or_mark_broken(held).and_then(run);
   const auto done = is_unlink ? Result<void>() : result_of(call());
-  const auto buried = keeper.bury(id, KeepingScope::is_move(), *need, is_nameless);
-  // The snapshots read the file in transit until finish_removals() succeeds.
-  if (buried || !past::is_lasting(buried.error(), past_->dot)) return done;
-  return or_give_up(buried).and_then([&] {
-    remove_leftover(past_->dot, transit.c_str());  // or else the next start does
+  const auto retained = cow.retain_inode(id, KeepingScope::is_move(), *status, is_nameless);
+  // If the failure is temporary, the snapshots read the file at the staging path until finish_removals() succeeds.
+  if (retained || !past::is_permanent_error(retained.error(), past_->dot)) return done;
+  return or_mark_broken(retained).and_then([&] {
+    remove_leftover(past_->dot, staging.c_str());  // If this fails, the next start removes the file.
     return done;
   });
 }
@@ -146,15 +152,15 @@ int KeepingDisk::unlinkat(int dir, const char* path, int flags) {
   const auto call = [&] { return inner_.unlinkat(dir, path, flags); };
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
-  const auto entry = past::Entry::at(dir, path);
+  const auto entry = past::DirEntry::at(dir, path);
   if (!entry) return with_errno(entry.error());
   const bool is_own = entry->parent.is_none() && entry->inode().is_none();
   if (is_own || ((flags & AT_REMOVEDIR) && !entry->is_directory())) return call();
-  Keeper keeper(*past_, {entry->parent, entry->inode()});
-  const auto done = even_below_floor(keeper, *entry, [&] {
-    return or_give_up(keeper.keep_name(*entry)).and_then([&] { return remove(keeper, *entry, call, true); });
+  CopyOnWrite cow(*past_, {entry->parent, entry->inode()});
+  const auto done = even_below_floor(cow, *entry, [&] {
+    return or_mark_broken(cow.save_entry(*entry)).and_then([&] { return remove(cow, *entry, call, true); });
   });
-  keeper.forget_if_absent(*entry);
+  cow.drop_absent_marker(*entry);
   return as_status(done);
 }
 
@@ -162,26 +168,27 @@ int KeepingDisk::renameat2(int from_dir, const char* from, int to_dir, const cha
   const auto call = [&] { return inner_.renameat2(from_dir, from, to_dir, to, flags); };
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
-  const auto source = past::Entry::at(from_dir, from);
-  const auto target = source ? past::Entry::at(to_dir, to) : source;
+  const auto source = past::DirEntry::at(from_dir, from);
+  const auto target = source ? past::DirEntry::at(to_dir, to) : source;
   if (!target) return with_errno(target.error());
-  Keeper keeper(*past_, {source->parent, source->inode(), target->parent, target->inode()});
+  CopyOnWrite cow(*past_, {source->parent, source->inode(), target->parent, target->inode()});
   const bool replaces = flags == 0 && source->inode() != target->inode();
-  const past::Entry replaced = replaces ? *target : past::Entry();
-  // A file that is removed while it is open goes to one of the brick's own folders.
-  const auto done = even_below_floor(keeper, target->parent.is_none() ? *source : replaced, [&] {
-    auto kept = keeper.keep_name(*source);
-    if (kept) kept = keeper.keep_name(*target);
-    if (kept) kept = keeper.keep_track(*source);
-    if (kept && (flags & RENAME_EXCHANGE)) kept = keeper.keep_track(*target);
-    return or_give_up(kept).and_then([&] { return remove(keeper, replaced, call, false); });
+  const past::DirEntry replaced = replaces ? *target : past::DirEntry();
+  // A file that is removed while it is open is renamed into one of the brick's internal directories.
+  const auto done = even_below_floor(cow, target->parent.is_none() ? *source : replaced, [&] {
+    auto saved = cow.save_entry(*source);
+    if (saved) saved = cow.save_entry(*target);
+    if (saved) saved = cow.save_location(*source);
+    if (saved && (flags & RENAME_EXCHANGE)) saved = cow.save_location(*target);
+    return or_mark_broken(saved).and_then([&] { return remove(cow, replaced, call, false); });
   });
-  keeper.forget_if_absent(done ? *source : *target);
+  cow.drop_absent_marker(done ? *source : *target);
   return as_status(done);
 }
 
-// `is_visible`: a snapshot would show the change. A file that has been removed and kept meanwhile stays as it is: the
-// change might as well have come just before the removal.
+// Runs `call`, which changes the attributes of an inode. `is_visible` says whether a snapshot would show the change. If
+// the file has been removed and retained in the meantime, the call is skipped and reported as successful, because it
+// could equally have happened just before the removal.
 int KeepingDisk::change_state(int at, const char* path, bool is_visible, const Call& call) {
   if (!is_keeping()) return call();
   const DiskScope below(&inner_);
@@ -191,13 +198,13 @@ int KeepingDisk::change_state(int at, const char* path, bool is_visible, const C
   if (id->is_none() || !is_visible) return call();
   const auto key = RecordKey::of_inode(*id, at, path);
   if (!key) return with_errno(key.error());
-  const auto kept = or_give_up(without_value(Keeper(*past_, {*id}).keep_state(*key, at, path)));
-  if (!kept) return kept.error().code == wire::kStaleHandle ? 0 : with_errno(kept.error());
+  const auto saved = or_mark_broken(without_value(CopyOnWrite(*past_, {*id}).save_state(*key, at, path)));
+  if (!saved) return saved.error().code == wire::kStaleHandle ? 0 : with_errno(saved.error());
   return call();
 }
 
 int KeepingDisk::fchownat(int at, const char* path, uid_t uid, gid_t gid) {
-  const bool is_visible = !is_keeping() || !is_idle_chown(at, path, uid, gid);
+  const bool is_visible = !is_keeping() || !is_noop_chown(at, path, uid, gid);
   return change_state(at, path, is_visible, [&] { return inner_.fchownat(at, path, uid, gid); });
 }
 
@@ -221,8 +228,8 @@ int KeepingDisk::setxattrat(int at, const char* path, const char* name, std::spa
   if (past::find_id(at, path) == id) return call();
   const DiskScope below(&inner_);
   const auto key = RecordKey::of_inode(id, at, path);
-  const auto kept = key ? or_give_up(Keeper(*past_, {id}).note_new(*key)) : fail(key.error());
-  return kept ? call() : with_errno(kept.error());
+  const auto saved = key ? or_mark_broken(CopyOnWrite(*past_, {id}).mark_created(*key)) : fail(key.error());
+  return saved ? call() : with_errno(saved.error());
 }
 
 int KeepingDisk::removexattrat(int at, const char* path, const char* name) {
@@ -233,83 +240,85 @@ int KeepingDisk::set_flags(int fd, int flags) {
   return change_state(fd, "", /*is_visible=*/false, [&] { return inner_.set_flags(fd, flags); });
 }
 
-// As keep_first_span().
-Result<uint64_t> KeepingDisk::keep_some(const past::Loss& loss) {
-  if (is_kept_id(loss.id)) return fail(wire::kStaleHandle);
-  if (loss.id.is_none()) return UINT64_MAX;
-  const auto next = past::keep_first_span(*past_, loss);
-  if (next || past::is_withheld(loss.fd)) return next;  // then the change itself would fail
-  return or_give_up(fail(next.error())).map([] { return UINT64_MAX; });
+// Like save_first_span(), but marks the snapshots as broken and reports completion if the store is damaged.
+Result<uint64_t> KeepingDisk::save_next_span(const past::ChangedRange& range) {
+  if (is_kept_id(range.id)) return fail(wire::kStaleHandle);
+  if (range.id.is_none()) return UINT64_MAX;
+  const auto next = past::save_first_span(*past_, range);
+  // If the file is fenced, the change itself would fail too, so the snapshots are not given up.
+  if (next || past::is_fenced(range.fd)) return next;
+  return or_mark_broken(fail(next.error())).map([] { return UINT64_MAX; });
 }
 
-uint64_t KeepingDisk::prepared_until(const Erasure& erasure) {
+uint64_t KeepingDisk::prepared_until(const Deallocation& deallocation) {
   const MutexLock lock(mutex_);
-  const auto found = erasures_.find(erasure);
-  return found != erasures_.end() ? found->second : std::get<uint64_t>(erasure);
+  const auto found = deallocations_.find(deallocation);
+  return found != deallocations_.end() ? found->second : std::get<uint64_t>(deallocation);
 }
 
-Result<bool> KeepingDisk::prepare_erasure(int fd, uint64_t begin, uint64_t end) {
+Result<bool> KeepingDisk::prepare_deallocation(int fd, uint64_t begin, uint64_t end) {
   const DiskScope below(&inner_);
   const auto id = past::find_id(fd);
   if (!id || is_kept_id(*id)) return fail(id ? Error(wire::kStaleHandle) : id.error());
-  const Erasure erasure{past_->layers.now()->newest(), *id, begin};
-  const past::Loss rest{fd, *id, prepared_until(erasure), end, true};
-  const auto fits = rest.begin == begin ? past::check_room_for_erasure(*past_, rest) : Result<void>();
-  const auto next = fits.and_then([&] { return keep_some(rest); });
+  const Deallocation deallocation{past_->layers.current()->newest(), *id, begin};
+  const past::ChangedRange rest{fd, *id, prepared_until(deallocation), end, true};
+  const auto fits = rest.begin == begin ? past::check_space_for_deallocation(*past_, rest) : Result<void>();
+  const auto next = fits.and_then([&] { return save_next_span(rest); });
   if (next == fail(ENOSPC) && end == UINT64_MAX)
-    return past::plan_first_cut(*past_, rest).map([](uint64_t) { return true; });
+    return past::plan_partial_truncation(*past_, rest).map([](uint64_t) { return true; });
   if (!next || *next >= end) return next.map([](uint64_t) { return true; });
   const MutexLock lock(mutex_);
-  if (erasures_.size() == kErasuresMax) erasures_.clear();
-  erasures_[erasure] = *next;
+  if (deallocations_.size() == kDeallocationsMax) deallocations_.clear();
+  deallocations_[deallocation] = *next;
   return false;
 }
 
-Result<void> KeepingDisk::keep_data(int fd, uint64_t begin, uint64_t size, bool erases) {
+Result<void> KeepingDisk::save_data(int fd, uint64_t begin, uint64_t size, bool deallocates) {
   if (!is_keeping()) return {};
   const DiskScope below(&inner_);
   const auto id = past::find_id(fd);
   if (!id) return fail(id.error());
-  past::Loss loss{fd, *id, begin, begin + std::min(size, UINT64_MAX - begin), erases};
-  if (erases) loss.begin = prepared_until({past_->layers.now()->newest(), *id, begin});
+  past::ChangedRange range{fd, *id, begin, begin + std::min(size, UINT64_MAX - begin), deallocates};
+  if (deallocates) range.begin = prepared_until({past_->layers.current()->newest(), *id, begin});
   for (;;) {
-    const auto next = keep_some(loss);
-    if (!next || *next >= loss.end) return without_value(next);
-    loss.begin = *next;
+    const auto next = save_next_span(range);
+    if (!next || *next >= range.end) return without_value(next);
+    range.begin = *next;
   }
 }
 
-// An append comes with the offset of the file's end, which lies within the old size after a truncation.
+// An append is no exception. Its offset is the end of the file, which after a truncation lies within the old size.
 ssize_t KeepingDisk::pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) {
-  auto kept = keep_data(fd, offset, data.size(), false);
-  if (kept && (flags & (RWF_SYNC | RWF_DSYNC))) kept = before_fsync();
-  return kept ? inner_.pwrite(fd, data, offset, flags) : with_errno(kept.error());
+  auto saved = save_data(fd, offset, data.size(), false);
+  if (saved && (flags & (RWF_SYNC | RWF_DSYNC))) saved = before_fsync();
+  return saved ? inner_.pwrite(fd, data, offset, flags) : with_errno(saved.error());
 }
 
 ssize_t KeepingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
-  if (is_keeping()) {  // cp(1) asks for more than there is
+  if (is_keeping()) {  // cp(1) asks for more bytes than the source has.
     struct stat source {};
     if (::fstat(from, &source) != 0) return -1;
     size = std::min<size_t>(size, std::max<off_t>(source.st_size - *from_offset, 0));
   }
-  const auto kept = keep_data(to, *to_offset, size, false);
-  return kept ? inner_.copy_file_range(from, from_offset, to, to_offset, size) : with_errno(kept.error());
+  const auto saved = save_data(to, *to_offset, size, false);
+  return saved ? inner_.copy_file_range(from, from_offset, to, to_offset, size) : with_errno(saved.error());
 }
 
-// On a full disk, what the file has grown by since the snapshot goes first, and makes room for the copy of the rest.
+// On a full disk, the part that the file has gained since the snapshot is cut off first. That frees space for the copy
+// of the rest.
 int KeepingDisk::set_size(int fd, off_t size, const std::function<int(off_t)>& call) {
-  auto kept = keep_data(fd, size, UINT64_MAX, true);
-  if (kept == fail(ENOSPC)) {
+  auto saved = save_data(fd, size, UINT64_MAX, true);
+  if (saved == fail(ENOSPC)) {
     const DiskScope below(&inner_);
-    kept = past::find_id(fd)
-               .and_then([&](const Id& id) {
-                 return past::plan_first_cut(*past_, {fd, id, static_cast<uint64_t>(size), UINT64_MAX, true});
-               })
-               .and_then([&](uint64_t first) { return result_of(call(static_cast<off_t>(first))); });
-    const KeepingScope unchecked({});  // the disks report the freed room only later
-    if (kept) kept = keep_data(fd, size, UINT64_MAX, true);
+    saved = past::find_id(fd)
+                .and_then([&](const Id& id) {
+                  return past::plan_partial_truncation(*past_, {fd, id, static_cast<uint64_t>(size), UINT64_MAX, true});
+                })
+                .and_then([&](uint64_t first) { return result_of(call(static_cast<off_t>(first))); });
+    const KeepingScope unchecked({});  // The disks report the freed space only after a delay.
+    if (saved) saved = save_data(fd, size, UINT64_MAX, true);
   }
-  return kept ? call(size) : with_errno(kept.error());
+  return saved ? call(size) : with_errno(saved.error());
 }
 
 int KeepingDisk::ftruncate(int fd, off_t size) {
@@ -321,8 +330,8 @@ int KeepingDisk::truncate(int fd, off_t size) {
 }
 
 int KeepingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
-  const auto kept = keep_data(fd, offset, mode & ~FALLOC_FL_KEEP_SIZE ? size : 0, true);
-  return kept ? inner_.fallocate(fd, mode, offset, size) : with_errno(kept.error());
+  const auto saved = save_data(fd, offset, mode & ~FALLOC_FL_KEEP_SIZE ? size : 0, true);
+  return saved ? inner_.fallocate(fd, mode, offset, size) : with_errno(saved.error());
 }
 
 Result<void> KeepingDisk::before_fsync() { return is_keeping() ? past_->records.before_fsync() : Result<void>(); }

@@ -8,9 +8,9 @@
 
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
-#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/past/list_file.h"
 #include "brick/store/past/record_index.h"
 #include "brick/store/past/records.h"
@@ -19,7 +19,8 @@
 namespace voldfs::store::past {
 namespace {
 
-// Nobody knows which of the layers were whole. They are listed, so that an administrator decides when they go.
+// Builds a replacement for a lost list. It is unknown which layers are complete, so all are marked as broken. They are
+// listed so that an administrator decides when to delete them.
 SnapshotList list_of_orphans(const LayerSet& set) {
   SnapshotList list{set.newest() + 1, set.newest()};
   for (const auto& layer : set.all)
@@ -27,7 +28,8 @@ SnapshotList list_of_orphans(const LayerSet& set) {
   return list;
 }
 
-// Whether changes or a merge may write to the layer: it is the newest, is deleted, or lies before a deleted one.
+// Returns whether changes or a merge may write to the layer, because it is the newest, is deleted, or precedes a
+// deleted layer.
 bool is_in_use(const LayerSet& set, size_t at) {
   return at + 1 == set.all.size() || set.list.is_deleted(set.all[at]->number) ||
          set.list.is_deleted(set.all[at + 1]->number);
@@ -46,7 +48,7 @@ LayerSpan LayerSet::between(uint32_t first, uint32_t limit) const {
   return {from(first), from(std::max(first, limit))};
 }
 
-LayerSpan LayerSet::open(uint32_t limit) const {
+LayerSpan LayerSet::active(uint32_t limit) const {
   const LayerSpan below = between(0, limit);
   for (size_t at = below.size(); at-- > 0 && !list.is_broken(below[at]->number);)
     if (!list.is_deleted(below[at]->number)) return below.subspan(at);
@@ -56,20 +58,20 @@ LayerSpan LayerSet::open(uint32_t limit) const {
 Result<void> Layers::load() {
   const auto names = names_in(dot_, kFolder);
   if (!names) return unless_absent(fail(names.error()));
-  if (auto vouched = disk().vouch(dot_, kFolder, nullptr); !vouched) return vouched;
+  if (auto verified = disk().vouch(dot_, kFolder, nullptr); !verified) return verified;
   LayerSet set;
   for (const std::string& name : *names) {
     const auto number = parse_number(name);
     if (!number || *number >= UINT32_MAX) continue;
     Layer& layer = *set.all.emplace_back(std::make_shared<Layer>(*number));
-    Usage usage;  // which a new layer lacks
+    Usage usage;  // A new layer does not have this attribute yet.
     if (get_xattr_at(dot_, layer_path(layer.number).c_str(), kXattrUsage, std::as_writable_bytes(std::span(&usage, 1))))
       layer.bytes = usage.bytes, layer.inodes = usage.inodes;
   }
   std::ranges::sort(set.all, {}, &Layer::number);
   const auto list = read_list(dot_);
   if (!list && !set.all.empty()) {
-    if (!is_lasting(list.error(), dot_)) return fail(list.error());
+    if (!is_permanent_error(list.error(), dot_)) return fail(list.error());
     spdlog::error("snapshot_list_lost error={} mend=\"delete the broken snapshots\"", list.error().code);
     set.list = list_of_orphans(set);
     if (auto saved = save(set.list); !saved) spdlog::warn("snapshot_list_unwritten error={}", saved.error().code);
@@ -80,7 +82,7 @@ Result<void> Layers::load() {
   return {};
 }
 
-std::shared_ptr<const LayerSet> Layers::now() const {
+std::shared_ptr<const LayerSet> Layers::current() const {
   const MutexLock lock(mutex_);
   return set_;
 }
@@ -95,7 +97,7 @@ std::shared_ptr<RecordIndex> Layers::index() {
   return index_;
 }
 
-// An index that is made after this call lists the record by itself.
+// An index that is created after this call finds the record on the disk.
 void Layers::add_to_index(std::string_view path) {
   MutexLock lock(mutex_);
   const auto index = index_;
@@ -109,12 +111,13 @@ void Layers::add_to_index(std::string_view path) {
 }
 
 void Layers::publish(LayerSet set) {
-  std::shared_ptr<RecordIndex> outdated;  // freed after the lock, for which every change waits
+  // The old index is freed after the lock is released, because every change waits for that lock.
+  std::shared_ptr<RecordIndex> outdated;
   const MutexLock lock(mutex_);
   outdated.swap(index_);
   checked_ = {};
   set_ = std::make_shared<const LayerSet>(std::move(set));
-  is_keeping_ = !set_->open().empty();
+  is_keeping_ = !set_->active().empty();
 }
 
 Result<void> Layers::save(const SnapshotList& list) const {
@@ -122,19 +125,19 @@ Result<void> Layers::save(const SnapshotList& list) const {
   const auto make = [this](const char* folder) {
     return exists_at(dot_, folder) == true ? Result<void>() : result_of(disk().mkdirat(dot_, folder, S_IRWXU));
   };
-  // The last one shows that the list is whole.
+  // `tmp` is created last, so its existence shows that the list was written completely.
   return make(kFolder).and_then([&] { return write_list(dot_, list); }).and_then([&] { return make(kTmpFolder); });
 }
 
 Result<void> Layers::make_folder() {
-  const std::lock_guard changing(change_mutex_);
-  return exists_at(dot_, kTmpFolder) == true ? Result<void>() : save(now()->list);
+  const MutexLock changing(change_mutex_);
+  return exists_at(dot_, kTmpFolder) == true ? Result<void>() : save(current()->list);
 }
 
 Result<std::shared_ptr<Layer>> Layers::add(uint32_t number) {
   const RootScope root;
-  const std::lock_guard changing(change_mutex_);
-  LayerSet set = *now();
+  const MutexLock changing(change_mutex_);
+  LayerSet set = *current();
   if (number <= set.newest() || number < set.list.next || number == UINT32_MAX) return fail(EEXIST);
   if (disk().mkdirat(dot_, layer_path(number).c_str(), S_IRWXU) != 0) return fail_errno();
   const auto layer = set.all.emplace_back(std::make_shared<Layer>(number));
@@ -143,35 +146,35 @@ Result<std::shared_ptr<Layer>> Layers::add(uint32_t number) {
 }
 
 Result<void> Layers::remove(uint32_t number) {
-  const std::lock_guard changing(change_mutex_);
+  const MutexLock changing(change_mutex_);
   return unless_absent(result_of(disk().unlinkat(dot_, layer_path(number).c_str(), AT_REMOVEDIR))).map([&] {
-    LayerSet set = *now();
+    LayerSet set = *current();
     std::erase_if(set.all, [number](const auto& layer) { return layer->number == number; });
     publish(std::move(set));
   });
 }
 
 Result<void> Layers::change_list(const std::function<Result<void>(SnapshotList&)>& edit) {
-  const std::lock_guard changing(change_mutex_);
-  const auto before = now();
+  const MutexLock changing(change_mutex_);
+  const auto before = current();
   LayerSet set = *before;
   if (auto edited = edit(set.list); !edited || set.list == before->list) return edited;
   return save(set.list).map([&] { publish(std::move(set)); });
 }
 
 Result<void> Layers::mark_broken(uint32_t through, Error cause) {
-  bool is_news = false;
+  bool is_new = false;
   const auto marked = change_list([&](SnapshotList& list) {
-    is_news = through > list.broken_through;
+    is_new = through > list.broken_through;
     list.broken_through = std::max(list.broken_through, through);
     return Result<void>();
   });
-  if (marked && is_news)
+  if (marked && is_new)
     spdlog::error("snapshots_broken through={} error={} mend=\"delete them, and take a new one\"", through, cause.code);
   return marked;
 }
 
-// 0: none is missing.
+// Returns the number of the newest layer that should exist but does not, or 0 if none is missing.
 Result<uint32_t> Layers::newest_missing(const LayerSet& set) const {
   std::vector<uint32_t> expected;
   for (const auto& layer : set.all) expected.push_back(layer->number);
@@ -189,7 +192,7 @@ Result<uint32_t> Layers::newest_missing(const LayerSet& set) const {
 
 // Every read of a snapshot calls this, so it looks at the layers only if their folder has changed.
 Result<void> Layers::check() {
-  const auto set = now();
+  const auto set = current();
   struct stat folder {};
   if (::fstatat(dot_, kFolder, &folder, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT) return fail_errno();
   const FolderStamp stamp{folder.st_ctim.tv_sec, folder.st_ctim.tv_nsec, folder.st_nlink, folder.st_size};
@@ -200,15 +203,16 @@ Result<void> Layers::check() {
     if (const MutexLock lock(mutex_); set_ == set) checked_ = stamp;
     return {};
   }
-  if (const std::lock_guard changing(change_mutex_); now() != set) return fail(EAGAIN);  // it may have been merged
+  // A merge may have removed the missing layer in the meantime.
+  if (const MutexLock changing(change_mutex_); current() != set) return fail(EAGAIN);
   return disk().vouch(dot_, kFolder, nullptr).and_then([&] { return mark_broken(*missing, Error(ENOENT)); });
 }
 
 Result<void> Layers::save_usage() const {
   const RootScope root;
-  const auto set = now();
+  const auto set = current();
   for (const auto& layer : set->all) {
-    if (!layer->is_unsaved.exchange(false)) continue;
+    if (!layer->is_usage_dirty.exchange(false)) continue;
     const Usage usage{layer->bytes, layer->inodes};
     if (auto saved = set_xattr_at(dot_, layer_path(layer->number).c_str(), kXattrUsage, wire::bytes_of(usage)); !saved)
       return saved;

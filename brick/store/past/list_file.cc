@@ -14,7 +14,7 @@ constexpr char kListPath[] = "past/list";
 constexpr size_t kListCopyBytes = size_t{128} << 10;
 
 struct ListHeader {
-  uint64_t checksum = 0, size = 0;  // of the text that follows
+  uint64_t checksum = 0, size = 0;  // Both fields describe the text that follows the header.
 };
 
 Result<SnapshotList> read_list_copy(int fd, uint64_t offset) {
@@ -44,9 +44,9 @@ Result<void> write_list(int dot, const SnapshotList& list) {
   const off_t size = fd ? ::lseek(fd.get(), 0, SEEK_END) : -1;
   if (size < 0) return fail_errno();
   if (size == 0) disable_copy_on_write(fd.get(), disk());
-  // Not zeros, of which a heal might make holes.
+  // The padding is not zeros, because a heal might turn zeros into holes, and overwriting a hole needs free space.
   if (static_cast<size_t>(size) < 2 * kListCopyBytes) copy.resize(kListCopyBytes, ' ');
-  // The copy that a start would read is overwritten last.
+  // The copy that read_list() would use is overwritten last.
   const size_t first = read_list_copy(fd.get(), 0) ? kListCopyBytes : 0;
   for (const uint64_t offset : {first, kListCopyBytes - first}) {
     if (auto written = disk().write_all(fd.get(), std::as_bytes(std::span(copy)), offset); !written) return written;

@@ -10,24 +10,33 @@
 
 namespace voldfs::store::past {
 
-// The names that mounts have told of their open files. After a restart the brick opens those by their handles, and the
-// kernel then knows no path of them. Without a name in a file's state, a diff has to search the volume. Any thread.
+// Remembers the names of open files whose paths the kernel does not know.
+//
+// When the brick saves a file's attributes for a snapshot, it includes the file's parent directory and name. Without
+// them, a comparison of two snapshots would have to search the whole volume for the changed file. The name normally
+// comes from /proc/self/fd. After a restart, however, the brick reopens its clients' files by file handle, and the
+// kernel may know no path for them. The clients therefore send the names (wire::SnapshotQuery::kOpenNames), the server
+// stores them with set(), and CopyOnWrite::save_state() uses them through fill_in().
+//
+// The names are only hints, so they may be outdated or dropped. Any thread may use the class.
 class NameHints {
  public:
-  static constexpr size_t kFilesMax = 65'536;  // beyond this, the earlier hints are forgotten
+  // When this many files have a hint, the next set() discards all of them.
+  static constexpr size_t kFilesMax = 65'536;
 
+  // Notes that the file with the id `file` is called `name` in the directory with the id `dir`.
   void set(const Id& file, const Id& dir, std::string_view name) {
     const MutexLock lock(mutex_);
     if (names_.size() >= kFilesMax) names_.clear();
     names_.insert_or_assign(file, Name{dir, std::string(name)});
   }
 
-  // Sets the state's parent and name, if they are unknown.
-  void complete(const Id& file, State& state) const {
+  // Sets `state.parent` and `state.name` from the file's hint, if the parent is unknown and a hint exists.
+  void fill_in(const Id& file, InodeState& state) const {
     if (!state.parent.is_none()) return;
     const MutexLock lock(mutex_);
-    if (const auto told = names_.find(file); told != names_.end())
-      state.parent = told->second.dir, state.name = told->second.name;
+    if (const auto hint = names_.find(file); hint != names_.end())
+      state.parent = hint->second.dir, state.name = hint->second.name;
   }
 
  private:

@@ -14,9 +14,10 @@ namespace voldfs::store::past {
 namespace {
 
 constexpr size_t kTableOverheadBytes = 192;
-// One table may take this share of the memory. Its older layers then stay in every answer.
+// One table may take this fraction (1/4) of the memory. Beyond that, its older layers are part of every answer.
 constexpr size_t kTableShare = 4;
-// So few states are read again by each request, or else there would be a table for each file that has ever changed.
+// If a file has at most this many state records, each request reads them again. Otherwise there would be a table for
+// every file that has ever changed.
 constexpr size_t kUnindexedStatesMax = 2;
 
 uint64_t hash_of_name(std::string_view name) { return XXH3_64bits(name.data(), name.size()) | 1; }
@@ -127,7 +128,7 @@ Result<RecordIndex::Answer> RecordIndex::look_up(uint32_t first, const Query& qu
   return answer;
 }
 
-// Moves the newest layers of `unread` into the table.
+// Returns a copy of `table` that also covers the newest layers of `unread`, and removes those layers from `unread`.
 Result<RecordIndex::Table> RecordIndex::extend(const Table& table, uint32_t first, const Query& query,
                                                LayerNumbers& unread) const {
   Table added{.names = table.names};
@@ -147,28 +148,30 @@ Result<RecordIndex::Table> RecordIndex::extend(const Table& table, uint32_t firs
   return longer;
 }
 
-// Here and below, what cannot be read stays in every answer. The request that needs it meets the error itself.
+// Here and in add_size(), a layer that cannot be read becomes part of every answer. The request that needs the layer
+// then encounters the error itself.
 Result<void> RecordIndex::add_names(uint32_t layer, std::string_view folder, Table& table) const {
   std::string path = layer_path(layer).append(folder);
-  const bool keeps_names = folder.ends_with(".names");
+  const bool stores_names = folder.ends_with(".names");
   const size_t rows_max = table.rows.size() + limits_.listed_max;
   const auto listed = each_entry(dot_, path.c_str(), [&](const dirent& entry) {
     table.rows.push_back({hash_of_name(entry.d_name), layer, static_cast<uint32_t>(table.names.size())});
-    if (keeps_names) table.names.append(entry.d_name).push_back('\0');
+    if (stores_names) table.names.append(entry.d_name).push_back('\0');
     return table.rows.size() <= rows_max;
   });
   if (!listed && listed.error().code != ENOENT) table.rows.push_back({kAlways, layer});
-  // If another program has removed the folder, only one above it shows that.
+  // If another program has removed the folder, only the verification of a parent folder can detect that.
   for (; path != kFolder; path.resize(path.rfind('/')))
-    if (auto vouched = disk().vouch(dot_, path.c_str(), nullptr); !vouched || listed) return vouched;
+    if (auto verified = disk().vouch(dot_, path.c_str(), nullptr); !verified || listed) return verified;
   return {};
 }
 
 void RecordIndex::add_size(uint32_t layer, std::string_view state, Table& table) const {
   const auto value = read_value(dot_, layer_path(layer).append(state));
-  const auto kept = value && *value ? State::decode(**value) : fail(ENOENT);  // a marker is no state either
-  if (!kept) table.rows.push_back({kAlways, layer});
-  else if (S_ISREG(kept->attr.mode)) table.rows.push_back({kept->attr.size + 1, layer});
+  // A marker fails to decode, and so matches every query.
+  const auto saved = value && *value ? InodeState::decode(**value) : fail(ENOENT);
+  if (!saved) table.rows.push_back({kAlways, layer});
+  else if (S_ISREG(saved->attr.mode)) table.rows.push_back({saved->attr.size + 1, layer});
 }
 
 std::shared_ptr<const RecordIndex::Table> RecordIndex::find(const Query& query) const {

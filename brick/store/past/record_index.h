@@ -14,79 +14,102 @@
 
 namespace voldfs::store::past {
 
-using LayerNumbers = std::vector<uint32_t>;  // ascending
+// Numbers of layers, in ascending order and without duplicates.
+using LayerNumbers = std::vector<uint32_t>;
 
 LayerNumbers union_of(const LayerNumbers& a, const LayerNumbers& b);
 
-// Tells in which layers a record may be, so that a reader of an old snapshot need not look into all later ones. It may
-// name too many layers, and never too few.
+// An in-memory index that tells which layers may contain a given record.
 //
-// It lists the folders of the *sealed* layers when they are first asked about, and is told of the few records that are
-// added to them later. The other layers, which changes and merges write to all the time, are in every answer.
+// Each snapshot has a layer, a directory of records (small files) with the old versions of whatever changed before the
+// next snapshot. A reader of snapshot N needs the first record of an item in layer N or later (see keeping_disk.h).
+// Without the index, each read of an old snapshot would have to probe hundreds of layers. Like a Bloom filter, the
+// index may name layers that do not have the record, but it never omits one that does.
 //
-// Any thread. An error is that of Disk::vouch().
+// The index covers only the sealed layers, which rarely change. It is built lazily: the first query about a path lists
+// the path's parent directory in those layers, and stores the hashes of the names in a table. The few records that are
+// added to a sealed layer later are reported through add(). The unsealed layers are the newest one and those involved
+// in a merge. They change all the time, so they are simply part of every answer.
+//
+// Layers::index() creates the index, and Layers discards it whenever the layers or the list of snapshots change.
+// Nothing is stored on disk. Any thread may call any method. Queries may block on the disk, and fail only if
+// Disk::vouch() finds that this replica's copy of a directory cannot be trusted. A layer that cannot be read is
+// included in the answer, so that the reader encounters the error itself.
 class RecordIndex {
  public:
   struct Limits {
-    size_t bytes_max = size_t{64} << 20;  // beyond this, all that has been listed is forgotten
-    // A query lists about so many entries, and leaves the other layers to the next ones. A folder that has more by
-    // itself stays in every answer.
+    // When the tables would exceed this many bytes, all of them are discarded.
+    size_t bytes_max = size_t{64} << 20;
+    // One query reads about this many directory entries for a table, and leaves the remaining layers to later queries.
+    // If a single directory has more entries, it is not indexed, and its layer is part of every answer about it.
     size_t listed_max = 8'192;
-    size_t added_max = 65'536;  // records and their folders
+    // The most paths that add() may store, counting both records and their parent directories.
+    size_t added_max = 65'536;
   };
 
-  // `dot`: a descriptor of `.voldfs`, which outlives this.
+  // `dot` is a descriptor of `.voldfs`, which must outlive this object.
   RecordIndex(int dot, LayerNumbers sealed, LayerNumbers unsealed, const Limits& limits)
       : dot_(dot), sealed_(std::move(sealed)), unsealed_(std::move(unsealed)), limits_(limits) {}
 
-  // The layers from `first` on that may have this record or folder. `path` is its path in any layer.
+  // Returns the layers from `first` on that may contain the record or directory `path`. Here and below, `path` is
+  // relative to `.voldfs` and may name any layer, because the layer number in it is ignored.
   Result<LayerNumbers> layers_with(uint32_t first, std::string_view path);
-  // Those in which this state record may be a marker, or that of a file with fewer bytes than `size`.
+
+  // Returns the layers from `first` on in which the state record `path` may describe a file of fewer than `size` bytes,
+  // or may be a marker (an empty record, which says that the inode is newer than the snapshot). A reader needs these
+  // layers to notice truncations.
   Result<LayerNumbers> layers_with_size_below(uint32_t first, std::string_view path, uint64_t size);
 
-  // For the folder of a directory's names, in the layers from `first` on and below `limit`. Calls `take` for the names
-  // that it knows, and returns the layers from `first` on in which the caller has to list the folder itself.
+  // Lists the saved entries of one directory; `path` is its RecordPaths::names(). Calls `take` for each name that the
+  // index has from the layers in the range [first, limit), possibly more than once. Returns the layers from `first` on
+  // that the index does not cover, which the caller has to list itself.
   Result<LayerNumbers> each_name(uint32_t first, uint32_t limit, std::string_view path,
                                  const std::function<void(std::string_view)>& take);
 
-  // Call after a record has been made, while its id's lock is held. False: the index is full, and must not be used
-  // again.
+  // Reports a new record. Call it after the record has been created, while its id is still locked. Returns false if the
+  // index is full, in which case the caller must discard it.
   bool add(uint32_t layer, std::string_view path);
 
+  // Returns the approximate memory that the tables use, in bytes.
   size_t bytes() const;
 
  private:
-  static constexpr uint64_t kAlways = 0;  // a value that matches every query
+  // A row with this value matches every query. It stands for a layer that could not be indexed, or for a marker.
+  static constexpr uint64_t kAlways = 0;
 
   struct Row {
-    uint64_t value = kAlways;
+    uint64_t value = kAlways;  // The hash of a name, or a file's size plus 1.
     uint32_t layer = 0;
-    uint32_t name = 0;  // its offset in Table::names
+    uint32_t name = 0;  // The offset of the name in Table::names.
 
     auto operator<=>(const Row&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
   };
 
-  // What the sealed layers from `first` on have at one path: the hashes of a folder's names, or a state's size plus 1.
+  // What the sealed layers from `first` on contain at one path. A table is immutable once it has been stored, so
+  // queries search it without a lock.
   struct Table {
     uint32_t first = UINT32_MAX;
-    std::vector<Row> rows{};  // sorted
-    std::string names{};      // each ended by NUL; only for the folder of a directory's names
+    std::vector<Row> rows{};  // Sorted.
+    // The names themselves, each terminated by NUL. They are stored only for a RecordPaths::names() directory.
+    std::string names{};
 
     size_t bytes() const { return rows.size() * sizeof(Row) + names.size(); }
+    // Appends the layer of each row whose value is in [value_min, value_max] and whose layer is at least `from`.
     void add_layers(uint64_t value_min, uint64_t value_max, uint32_t from, LayerNumbers& layers) const;
   };
 
+  // A table indexes either the names in a directory, or the file sizes in a state record.
   enum class Kind : uint8_t { kNames, kSizes };
 
   struct Query {
     Kind kind = Kind::kNames;
-    std::string_view path{};  // within a layer, as "/XX/ID"; empty for the layer itself
-    uint64_t value_min = 1, value_max = 0;
+    std::string_view path{};  // The path within a layer, such as "/XX/ID". It is empty for the layer itself.
+    uint64_t value_min = 1, value_max = 0;  // The values that match, inclusive. By default, none does.
   };
 
   struct Answer {
-    LayerNumbers layers{};                 // those that match, and those of which the table does not tell
-    std::shared_ptr<const Table> table{};  // may be null
+    LayerNumbers layers{};                 // The sealed layers that match, and those that the table does not cover.
+    std::shared_ptr<const Table> table{};  // Null if the query needed no table.
   };
 
   Result<LayerNumbers> sealed_with(uint32_t first, std::string_view path);
@@ -101,11 +124,14 @@ class RecordIndex {
   const int dot_;
   const LayerNumbers sealed_, unsealed_;
   const Limits limits_;
-  IdLocks extending_;  // by the hash of a table's path, so that parallel reads list its folders only once
+  // Locked by the hash of a table's path while the table is extended, so that parallel readers list its directories
+  // only once.
+  IdLocks extending_;
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::map<std::pair<Kind, std::string>, std::shared_ptr<const Table>> tables_ GUARDED_BY(mutex_);
-  size_t bytes_ GUARDED_BY(mutex_) = 0;     // of tables_
-  std::set<Row> added_ GUARDED_BY(mutex_);  // by the hash of the path within the layer
+  size_t bytes_ GUARDED_BY(mutex_) = 0;  // The memory that tables_ uses.
+  // The paths that add() has reported. Each row's value is the hash of the path within the layer.
+  std::set<Row> added_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::store::past

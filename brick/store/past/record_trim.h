@@ -7,19 +7,29 @@
 
 namespace voldfs::store::past {
 
-// A file that has been revived, and has been given one name.
-struct RevivedFile {
+// Describes a file that a restore has undeleted (see undelete.h) and then linked under one name.
+struct UndeletedFile {
   Id id{};
-  uint32_t removed_in = 0;  // the layer that held the inode
-  uint32_t absent_at = 0;   // no later snapshot up to this one has the file
-  Id dir{};                 // with `name`, its only name at the snapshot `removed_in`; may be none
+  // The number of the snapshot in whose layer (its directory of saved records) the removed inode was retained.
+  uint32_t removed_in = 0;
+  // The snapshots after `removed_in`, up to and including this one, do not contain the file.
+  uint32_t absent_at = 0;
+  // The directory and the name that were the file's only link at the snapshot `removed_in`. If `dir` is set, the saved
+  // file handle is moved into the record of that name, which frees an inode. If it is none, the handle stays.
+  Id dir{};
   std::string name{};
 };
 
-// Carries out wire::SnapshotStep::kTrim. Linking a revived file records its state and its handle, which takes up to
-// three inodes and a block. This removes what the snapshots can do without, so that an rm -rf can be undone in the
-// space that it has left. It leaves alone whatever has changed meanwhile. It does nothing if `has_other_users`, which
-// it calls under the id's lock, because their writes may rely on the records. Any thread.
-Result<void> trim_records(Past& past, const RevivedFile& file, const std::function<bool()>& has_other_users);
+// Removes the snapshot records that became redundant when a file was undeleted. This implements
+// wire::SnapshotStep::kTrim.
+//
+// Linking an undeleted file is a change like any other, so copy on write saves the file's attributes and its handle.
+// That takes up to three inodes and one block for each file. A restore that is short of space calls this function after
+// each file, so that an `rm -rf` can be undone even on a nearly full brick.
+//
+// The function leaves a record alone if the file has changed since the record was written. It calls `has_other_users`
+// while the file's id is locked, and does nothing if that returns true, because the writes of other clients may rely on
+// the records. It is safe to repeat, and any thread may call it.
+Result<void> trim_records(Past& past, const UndeletedFile& file, const std::function<bool()>& has_other_users);
 
 }  // namespace voldfs::store::past

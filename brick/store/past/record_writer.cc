@@ -2,15 +2,15 @@
 
 #include <fcntl.h>
 
-#include "brick/store/disk/state/boot.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/state/boot.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::store::past {
 namespace {
 
-// As on ext4.
+// The usage estimates assume ext4, with its block size and the longest value that it stores inside a link's inode.
 constexpr int64_t kUsualBlockBytes = 4096;
 constexpr size_t kInlineValueMax = 42;
 
@@ -34,7 +34,7 @@ int RecordWriter::make_marker(const std::string& path) {
   MutexLock lock(mutex_);
   const auto shared = ++marker_links_ < kMarkerLinksMax ? marker_ : nullptr;
   lock.unlock();
-  // It may have lost its last link. Any other error comes again.
+  // The shared file may have lost its last link. After any other error, the openat() below fails in the same way.
   struct stat status {};
   if (shared && ::fstat(shared->get(), &status) == 0 && status.st_nlink != 0 &&
       disk().linkat(shared->get(), "", dot_, path.c_str(), AT_EMPTY_PATH) == 0)
@@ -47,7 +47,7 @@ int RecordWriter::make_marker(const std::string& path) {
   return 0;
 }
 
-// Returns the path of the record in `tmp`. What a failure leaves there goes at the next start.
+// Creates a record with this value in `tmp`, and returns its path. The next start removes what a failure leaves there.
 Result<std::string> RecordWriter::build(std::span<const std::byte> value) const {
   const RootScope root;
   std::string path = tmp_path(Id::random().hex());
@@ -92,7 +92,7 @@ Result<void> RecordWriter::rename(const std::string& from, Layer& layer, const s
                       [&] { return disk().renameat2(dot_, from.c_str(), dot_, path.c_str(), RENAME_NOREPLACE); });
 }
 
-// Two threads may set synced_ back, which only costs a further sync.
+// Two threads may race and decrease synced_, which only costs an additional sync.
 Result<void> RecordWriter::sync_records() {
   const uint64_t made = made_;
   if (is_ordered_ || made == synced_) return {};

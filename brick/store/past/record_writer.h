@@ -5,31 +5,58 @@
 
 namespace voldfs::store::past {
 
-// Makes, moves and removes records, each in one step, counts their room, and tells the index. Paths are those of
-// records.h. It acts as root, on the calling thread's disk. Any thread.
+// Creates and moves the records of the snapshot store. A record is a small file that contains the old version of
+// something, and it lives in the layer (the directory) of a snapshot. records.h defines the paths and the contents.
+//
+// Copy on write and merges decide which records are needed, and this class takes care of what all records have in
+// common. Each record appears atomically, so a crash never leaves half of one. The class also creates missing parent
+// directories, updates the layer's disk usage, tells the RecordIndex, and makes sure that a record is durable no later
+// than the change that it protects.
+//
+// A value of up to kLinkedValueMax bytes is stored as the target of a symbolic link, because a single system call then
+// creates the record with its contents. A longer value is written to a temporary file, synced and renamed. An empty
+// record, called a marker, is a hard link of a shared empty file, so that it needs no inode of its own.
+//
+// Past has the only instance. Any thread may call it, but must hold the lock of the record's id if other threads may
+// use the same records. It writes through the calling thread's current Disk, with root's credentials. All paths are
+// relative to `.voldfs`.
 class RecordWriter {
  public:
+  // `dot` is a descriptor of `.voldfs`. Both arguments must outlive this object.
   RecordWriter(int dot, Layers& layers);
 
-  // An empty value makes a marker. REQUIRES: there is no such record.
+  // Creates the record `path` in `layer`. An empty value creates a marker.
+  // REQUIRES: the record does not exist.
   Result<void> put(Layer& layer, const std::string& path, std::span<const std::byte> value);
-  // REQUIRES: the value is not empty.
+
+  // Atomically creates or replaces the record `path`. It does not update any layer's usage.
+  // REQUIRES: the value is not empty, and the parent directory exists.
   Result<void> replace(const std::string& path, std::span<const std::byte> value);
-  // These two leave the counting of the record itself to the caller.
+
+  // These two methods turn the existing file `from` into the record `path` in `layer`, by a hard link or by a rename.
+  // They fail with EEXIST if the record exists. The caller has to add the file to the layer's usage.
   Result<void> link(const std::string& from, Layer& layer, const std::string& path);
   Result<void> rename(const std::string& from, Layer& layer, const std::string& path);
 
-  // Call for a record that was not made by put(), unless a start would make it again.
+  // Notes that there is a new record which may have to be synced. put() and replace() do this themselves. Call it after
+  // link() or rename(), unless crash recovery would create the record again.
   void note_record() { ++made_; }
-  // Only some file systems make changes durable in their order. On the others these two sync all records: before an
-  // fsync, and before a change of names, which btrfs adds to the log of an earlier fsync (btrfs_log_new_name).
+
+  // A change must not become durable before its records do. The journals of ext4 and xfs guarantee that order, so there
+  // these two methods do nothing. On other file systems they call syncfs(2) if there are unsynced records.
+  //
+  // Call before every fsync.
   Result<void> before_fsync();
+  // Call before a link, unlink or rename. After an fsync, btrfs may add such a change to the log of that fsync (see
+  // btrfs_log_new_name in the kernel), which would make it durable too early.
   Result<void> before_name_change();
 
  private:
+  // After this many links of one empty file, the next marker is a new file.
   static constexpr unsigned kMarkerLinksMax = 1'000;
 
-  // Runs `call` again if folders below the layer had to be made. The layer itself is never made again.
+  // Runs `call`, which creates `path`. If that fails with ENOENT, it creates the missing parent directories and runs
+  // `call` again. It never creates the layer's own directory, because that would hide the loss of a layer.
   Result<void> with_folders(Layer& layer, const std::string& path, const std::function<int()>& call);
   int make_marker(const std::string& path);
   Result<std::string> build(std::span<const std::byte> value) const;
@@ -37,11 +64,14 @@ class RecordWriter {
 
   const int dot_;
   Layers& layers_;
-  const bool is_ordered_;
-  std::atomic<uint64_t> made_ = 1, synced_ = 0;  // an earlier process may have left records
-  std::atomic<bool> has_fsynced_ = true;
+  const bool is_ordered_;  // True if the file system makes changes of metadata durable in their order.
+  // made_ counts the records, and synced_ is its value at the last sync. They differ at first, because an earlier
+  // process may have left unsynced records.
+  std::atomic<uint64_t> made_ = 1, synced_ = 0;
+  std::atomic<bool> has_fsynced_ = true;  // True if an fsync may have happened since the last sync of the records.
   Mutex<LockLevel::kLeaf> mutex_;
-  std::shared_ptr<const unique_fd> marker_ GUARDED_BY(mutex_);  // the file that further markers are links of
+  // The empty file of which new markers are hard links.
+  std::shared_ptr<const unique_fd> marker_ GUARDED_BY(mutex_);
   unsigned marker_links_ GUARDED_BY(mutex_) = 0;
 };
 

@@ -12,12 +12,12 @@
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/attributes/attr.h"
-#include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/attributes/entry_marks.h"
-#include "brick/store/disk/handles/id_folder.h"
+#include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/calls/magic_link.h"
 #include "brick/store/disk/calls/small_file.h"
-#include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/handles/id_folder.h"
 #include "brick/wire/steps.h"
 
 namespace voldfs::store::past {
@@ -95,10 +95,10 @@ std::optional<RecordKey> RecordKey::of_record(std::string_view name) {
   return RecordKey{*id, name.starts_with(directory(*id).name())};
 }
 
-// Most files have one piece, and so need no folders.
-std::string RecordPaths::piece(uint64_t number) const {
+// Most files have only one chunk, so chunk 0 is stored without the folders that the others need.
+std::string RecordPaths::chunk(uint64_t number) const {
   if (number == 0) return state_ + ".0";
-  return pieces() + '/' + std::to_string(number / kFolderPieces) + '/' + std::to_string(number);
+  return chunks() + '/' + std::to_string(number / kFolderChunks) + '/' + std::to_string(number);
 }
 
 std::string encode_value(std::span<const std::byte> value) {
@@ -118,33 +118,33 @@ Result<std::optional<Bytes>> read_value(int dot, const std::string& path) {
   return read_small_file(dot, path.c_str()).and_then(decode_base64);
 }
 
-Result<std::vector<uint64_t>> list_pieces(int dot, const RecordPaths& paths, uint64_t first, size_t max) {
-  const auto has_first = first == 0 ? exists_at(dot, paths.piece(0).c_str()) : false;
-  const auto folders = has_first ? numbers_in(dot, paths.pieces(), first / kFolderPieces) : fail(has_first.error());
+Result<std::vector<uint64_t>> list_chunks(int dot, const RecordPaths& paths, uint64_t first, size_t max) {
+  const auto has_first = first == 0 ? exists_at(dot, paths.chunk(0).c_str()) : false;
+  const auto folders = has_first ? numbers_in(dot, paths.chunks(), first / kFolderChunks) : fail(has_first.error());
   if (!folders) return fail(folders.error());
-  std::vector<uint64_t> pieces(*has_first ? 1 : 0);
-  for (auto folder = folders->begin(); folder != folders->end() && pieces.size() < max; ++folder) {
-    const auto more = numbers_in(dot, paths.pieces() + '/' + std::to_string(*folder), first);
+  std::vector<uint64_t> chunks(*has_first ? 1 : 0);
+  for (auto folder = folders->begin(); folder != folders->end() && chunks.size() < max; ++folder) {
+    const auto more = numbers_in(dot, paths.chunks() + '/' + std::to_string(*folder), first);
     if (!more) return fail(more.error());
-    pieces.insert(pieces.end(), more->begin(), more->end());
+    chunks.insert(chunks.end(), more->begin(), more->end());
   }
-  pieces.resize(std::min(pieces.size(), max));
-  return pieces;
+  chunks.resize(std::min(chunks.size(), max));
+  return chunks;
 }
 
-Result<uint64_t> read_cut(int dot, const RecordPaths& paths) {
-  const auto value = read_value(dot, paths.cut());
+Result<uint64_t> read_truncation_offset(int dot, const RecordPaths& paths) {
+  const auto value = read_value(dot, paths.truncation());
   if (!value) return fail(value.error());
   if (!*value) return UINT64_MAX;
   std::span<const std::byte> bytes = **value;
   return bytes.size() == sizeof(uint64_t) ? wire::take_value<uint64_t>(bytes) : fail(EBADMSG);
 }
 
-Result<State> State::of_inode(int fd) {
+Result<InodeState> InodeState::of_inode(int fd) {
   const auto attr = get_attr(fd);
   auto xattrs = attr ? export_xattrs(fd, /*with_security=*/true) : fail(attr.error());
   if (!xattrs) return fail(xattrs.error());
-  State state{.attr = *attr, .xattrs = std::move(*xattrs)};
+  InodeState state{.attr = *attr, .xattrs = std::move(*xattrs)};
   if (S_ISLNK(attr->mode)) {
     auto target = read_target(fd, "");
     if (!target) return fail(target.error());
@@ -157,8 +157,8 @@ Result<State> State::of_inode(int fd) {
   return state;
 }
 
-// It is only a hint, so a failure leaves it unknown.
-void State::find_place(int fd) {
+// The location is only a hint, so a failure leaves it unknown.
+void InodeState::find_location(int fd) {
   const std::string path = path_of_descriptor(fd);
   const size_t slash = path.rfind('/');
   if (slash == std::string::npos || slash == 0 || path.size() - slash - 1 > wire::kNameMax) return;
@@ -167,7 +167,7 @@ void State::find_place(int fd) {
   if (!parent.is_none()) name = path.substr(slash + 1);
 }
 
-Bytes State::encode() const {
+Bytes InodeState::encode() const {
   Bytes value(sizeof attr + sizeof parent);
   std::memcpy(value.data(), &attr, sizeof attr);
   std::memcpy(value.data() + sizeof attr, &parent, sizeof parent);
@@ -176,15 +176,15 @@ Bytes State::encode() const {
   return value;
 }
 
-Result<State> State::decode(std::span<const std::byte> value) {
+Result<InodeState> InodeState::decode(std::span<const std::byte> value) {
   const auto attr = wire::take_value<wire::Attr>(value);
   const auto parent = wire::take_value<Id>(value);
   if (!attr || !parent) return fail(EBADMSG);
-  State state{*attr, *parent};
-  const bool is_whole = take_field(value, state.name) && take_field(value, state.target) &&
-                        take_field(value, state.xattrs) && take_field(value, state.directory) &&
-                        take_field(value, state.name_mark) && value.empty();
-  if (!is_whole || state.name.size() > wire::kNameMax || state.target.size() > wire::kTextMax) return fail(EBADMSG);
+  InodeState state{*attr, *parent};
+  const bool is_complete = take_field(value, state.name) && take_field(value, state.target) &&
+                           take_field(value, state.xattrs) && take_field(value, state.directory) &&
+                           take_field(value, state.name_mark) && value.empty();
+  if (!is_complete || state.name.size() > wire::kNameMax || state.target.size() > wire::kTextMax) return fail(EBADMSG);
   return state;
 }
 
@@ -217,7 +217,7 @@ Result<wire::Link> decode_occupant(std::span<const std::byte> value) {
   return occupant;
 }
 
-// Short enough for ext4 to keep it in the link's inode.
+// The encoding is short enough for ext4 to store it inside the symbolic link's inode.
 Bytes encode_handle(const wire::Handle& handle) {
   Bytes value(sizeof handle.mac + sizeof handle.type + handle.size);
   std::memcpy(value.data(), &handle.mac, sizeof handle.mac);
@@ -241,12 +241,12 @@ Result<Id> find_id(int at, const char* path) {
   return !id && id.error().code == ENODATA ? Id{} : id;
 }
 
-bool is_lasting(Error error, int dot) {
+bool is_permanent_error(Error error, int dot) {
   return error.code == ENOENT || error.code == ENOTDIR || error.code == EBADMSG || error.code == EXDEV ||
          (!disk().is_replicated() && is_damage(error, dot));
 }
 
-bool is_withheld(int at, const char* path) {
+bool is_fenced(int at, const char* path) {
   return disk().key_at(at, path) == fail(EIO) || !disk().vouch(at, path, nullptr);
 }
 

@@ -6,10 +6,10 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/attributes/kept_id.h"
-#include "brick/store/disk/space/reserve.h"
 #include "brick/store/disk/calls/small_file.h"
-#include "brick/store/past/keeper.h"
-#include "brick/store/past/pieces.h"
+#include "brick/store/disk/space/reserve.h"
+#include "brick/store/past/chunks.h"
+#include "brick/store/past/copy_on_write.h"
 
 namespace voldfs::store::past {
 namespace {
@@ -21,22 +21,23 @@ struct RemovedFile {
   bool is_moved = false;
 };
 
-// Nothing: this entry of `tmp` is no removed file.
+// Returns nullopt if this entry of `tmp` is not a removed file.
 std::optional<RemovedFile> removed_file_of(const std::string& name) {
   const Id id = id_of_record(name).value_or(Id{});
   for (const bool is_moved : {false, true})
-    if (tmp_path(name) == Keeper::transit_path(id, is_moved)) return RemovedFile{id, is_moved};
+    if (tmp_path(name) == CopyOnWrite::staging_path(id, is_moved)) return RemovedFile{id, is_moved};
   return std::nullopt;
 }
 
-// A power cut may have left the overwrite without the names of its pieces, so these cannot wait for room.
-Result<void> recover_pieces_on_loan(Past& past, const std::string& name) {
+// After a power failure, an overwrite may be on the disk although its chunks are not linked into their layer. The
+// chunks therefore cannot wait for free space, and may use the brick's reserve.
+Result<void> recover_chunks_using_reserve(Past& past, const std::string& name) {
   Reserve reserve(past.dot);
-  const auto recovered = recover_pieces(past, name);
+  const auto recovered = recover_chunks(past, name);
   if (recovered != fail(ENOSPC) || !reserve.is_supported()) return recovered;
-  reserve.refill();  // finds what the reserve holds
+  reserve.refill();  // This finds out how much the reserve contains.
   const Reserve::Loan loan(reserve, Reserve::Purpose::kUpkeep, Reserve::kFailuresMax);
-  return recover_pieces(past, name);
+  return recover_chunks(past, name);
 }
 
 Result<void> renew_handles(Past& past) {
@@ -66,7 +67,7 @@ Result<void> renew_handles(Past& past) {
   return done;
 }
 
-// The root's handle changes whenever all others do.
+// Renews the saved handles if they have become invalid. The root's handle changes whenever all others do.
 Result<void> check_handles(Past& past, bool may_walk) {
   const auto root = past.handles.make(past.directory->root(), kRootId, wire::ObjectType::kDirectory).map(encode_handle);
   if (!root) return fail(root.error());
@@ -82,11 +83,12 @@ Result<void> recover(Past& past) {
   if (!names) return unless_absent(fail(names.error()));
   for (const std::string& name : *names) {
     const auto file = removed_file_of(name);
-    auto settled = file ? Keeper(past, {file->id}).bury(file->id, file->is_moved) : recover_pieces_on_loan(past, name);
-    if (file && !settled && is_full(settled.error())) continue;  // it is left to finish_removals()
-    if (!settled && (is_full(settled.error()) || is_lasting(settled.error(), past.dot)))
-      settled = past.layers.mark_broken(past.layers.now()->newest(), settled.error());
-    if (!settled) return settled;
+    auto recovered = file ? CopyOnWrite(past, {file->id}).retain_inode(file->id, file->is_moved)
+                          : recover_chunks_using_reserve(past, name);
+    if (file && !recovered && is_full(recovered.error())) continue;  // finish_removals() tries again later.
+    if (!recovered && (is_full(recovered.error()) || is_permanent_error(recovered.error(), past.dot)))
+      recovered = past.layers.mark_broken(past.layers.current()->newest(), recovered.error());
+    if (!recovered) return recovered;
     if (disk().unlinkat(past.dot, tmp_path(name).c_str(), 0) != 0 && errno != ENOENT)
       spdlog::warn("snapshot_leftover_stays name={:?} error={}", name, errno);
   }
@@ -104,12 +106,12 @@ Result<void> finish_removals(Past& past) {
   for (const std::string& name : *names) {
     const auto file = removed_file_of(name);
     if (!file) continue;
-    Keeper keeper(past, {file->id});
-    // A file that has its id is being revived.
-    const auto buried = find_id(past.dot, tmp_path(name).c_str()).and_then([&](const Id& id) {
-      return is_kept_id(id) ? keeper.bury(file->id, file->is_moved) : Result<void>();
+    CopyOnWrite cow(past, {file->id});
+    // A file that still has its own id is being undeleted.
+    const auto retained = find_id(past.dot, tmp_path(name).c_str()).and_then([&](const Id& id) {
+      return is_kept_id(id) ? cow.retain_inode(file->id, file->is_moved) : Result<void>();
     });
-    if (!unless_absent(buried)) all = buried;
+    if (!unless_absent(retained)) all = retained;
   }
   return all;
 }

@@ -26,10 +26,10 @@ class SnapshotCheckTest : public CheckedVolume {
         std::filesystem::create_directories(in_dot(folder, ordinal));
       save_list(ordinal);
     }
-    const std::string kept = prepared(Paths(2, Key::file(file_)).gone());
+    const std::string kept = prepared(Paths(2, Key::file(file_)).retained_inode());
     make_file(kept, "later", store::kRemovedId);
     put(Paths(1, Key::file(file_)).state(), state_of(kept));
-    std::ofstream(prepared(Paths(1, Key::file(file_)).piece(0))) << "first";
+    std::ofstream(prepared(Paths(1, Key::file(file_)).chunk(0))) << "first";
     put(Paths(2, Key::directory(dir_)).state(), state_of(at_home_));
     wire::Link occupant{};
     occupant.object = file_, occupant.type = wire::ObjectType::kFile;
@@ -52,7 +52,7 @@ class SnapshotCheckTest : public CheckedVolume {
   }
   static store::Bytes state_of(const std::string& where) {
     const unique_fd fd(::open(where.c_str(), O_RDONLY | O_CLOEXEC));
-    return store::past::State::of_inode(fd.get()).value().encode();
+    return store::past::InodeState::of_inode(fd.get()).value().encode();
   }
   void save_list(uint16_t ordinal) const { ASSERT_TRUE(store::past::write_list(dot(ordinal).get(), list_)); }
   void expect_broken_through(uint32_t number) const {
@@ -72,10 +72,10 @@ class SnapshotCheckTest : public CheckedVolume {
 };
 
 TEST_F(SnapshotCheckTest, Check_SoundLayers_FindsNothing) {
-  put(Paths(2, Key::directory(dir_)).gone(), {});
+  put(Paths(2, Key::directory(dir_)).retained_inode(), {});
   put(Paths(2, Key::file(Id::random())).state(), {});
-  put(Paths(1, Key::file(file_)).cut(), store::Bytes(sizeof(uint64_t)));
-  put(Paths(1, Key::file(file_)).piece(5000), {});
+  put(Paths(1, Key::file(file_)).truncation(), store::Bytes(sizeof(uint64_t)));
+  put(Paths(1, Key::file(file_)).chunk(5000), {});
   EXPECT_EQ(to_text(check()), to_text({}));
 }
 
@@ -112,9 +112,10 @@ TEST_F(SnapshotCheckTest, Check_TwoSnapshotsWithOneNumber_IsAnError) {
 
 TEST_F(SnapshotCheckTest, Check_MalformedRecords_AreErrors) {
   const Paths file(1, Key::file(file_)), dir(2, Key::directory(dir_));
-  for (const std::string& record : {Paths(1, Key::directory(dir_)).state(), file.handle(), file.cut(), file.pieces(),
-                                    file.pieces() + "/7/1", file.state() + ".x", dir.names() + "/x",
-                                    dir.settled() + "/x", std::string("past/1/x"), "past/1/xx/" + file_.hex()}) {
+  for (const std::string& record :
+       {Paths(1, Key::directory(dir_)).state(), file.handle(), file.truncation(), file.chunks(), file.chunks() + "/7/1",
+        file.state() + ".x", dir.names() + "/x", dir.pending_renames() + "/x", std::string("past/1/x"),
+        "past/1/xx/" + file_.hex()}) {
     SCOPED_TRACE(record);
     put(record, garbage_);
     expect_error("snapshot-record");
@@ -122,18 +123,18 @@ TEST_F(SnapshotCheckTest, Check_MalformedRecords_AreErrors) {
   }
 }
 
-TEST_F(SnapshotCheckTest, Check_PieceWithoutItsState_IsAnError) {
+TEST_F(SnapshotCheckTest, Check_ChunkWithoutItsState_IsAnError) {
   erase(Paths(1, Key::file(file_)).state());
   expect_error("snapshot-state");
 }
 
 TEST_F(SnapshotCheckTest, Check_KeptInodeWithoutItsMark_IsAnError) {
-  put(Paths(2, Key::file(file_)).gone(), {});
+  put(Paths(2, Key::file(file_)).retained_inode(), {});
   expect_error("snapshot-inode");
 }
 
 TEST_F(SnapshotCheckTest, Check_KeptInodeIsMissing_ItsRecordsDangleUnlessItIsOnItsWay) {
-  erase(Paths(2, Key::file(file_)).gone());
+  erase(Paths(2, Key::file(file_)).retained_inode());
   expect_error("snapshot-dangling");
   EXPECT_EQ(check().size(), 2U);
   make_file(prepared("past/tmp/" + file_.hex() + ".removed"), "later", file_);
@@ -150,22 +151,22 @@ TEST_F(SnapshotCheckTest, Check_HandleOfAFileThatNoSnapshotHas_FindsNothing) {
 TEST_F(SnapshotCheckTest, Check_HalfMergedLayer_IsANote) {
   list_.snapshots.pop_back();
   save_list(home_), save_list(other_);
-  std::filesystem::rename(in_dot(Paths(2, Key::file(file_)).gone(), home_),
-                          prepared(Paths(1, Key::file(file_)).gone()));
+  std::filesystem::rename(in_dot(Paths(2, Key::file(file_)).retained_inode(), home_),
+                          prepared(Paths(1, Key::file(file_)).retained_inode()));
   expect(Severity::kNote, "snapshot-unlisted");
 }
 
-TEST_F(SnapshotCheckTest, Check_LostPiece_IsANote) {
-  put(Paths(1, Key::file(file_)).piece(1), garbage_);
+TEST_F(SnapshotCheckTest, Check_LostChunk_IsANote) {
+  put(Paths(1, Key::file(file_)).chunk(1), garbage_);
   expect(Severity::kNote, "snapshot-piece");
 }
 
-TEST_F(SnapshotCheckTest, Compare_OtherBytesInAPiece_Differ) {
-  const std::string piece = Paths(1, Key::file(file_)).piece(0);
-  std::filesystem::create_directories(std::filesystem::path(in_dot(piece, other_)).parent_path());
-  std::ofstream(in_dot(piece, other_)) << "firsT";
+TEST_F(SnapshotCheckTest, Compare_OtherBytesInAChunk_Differ) {
+  const std::string chunk = Paths(1, Key::file(file_)).chunk(0);
+  std::filesystem::create_directories(std::filesystem::path(in_dot(chunk, other_)).parent_path());
+  std::ofstream(in_dot(chunk, other_)) << "firsT";
   const Findings findings = compare_trees(path(home_), path(other_));
-  const auto found = std::ranges::find(findings, "/.voldfs/" + piece, &Finding::path);
+  const auto found = std::ranges::find(findings, "/.voldfs/" + chunk, &Finding::path);
   ASSERT_NE(found, findings.end());
   EXPECT_NE(found->sentence.find("data at byte 4"), std::string::npos);
 }

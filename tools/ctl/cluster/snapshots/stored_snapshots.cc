@@ -14,7 +14,8 @@
 namespace voldfs::ctl {
 namespace {
 
-// None: no brick of the volume can be read here. Another volume's brick may lie at the path of a remote one.
+// Returns nullopt if no brick of the volume can be read on this server. A brick of another volume may be located at the
+// same path as a remote brick of this one.
 std::optional<SnapshotList> list_on_local_disks(const dht::VolumeMap& map) {
   std::optional<SnapshotList> merged;
   for (const mgmt::BrickInstance& brick : mgmt::instances_of(map)) {
@@ -43,7 +44,7 @@ std::string snapshots_of_deleted_volume(const Place& place, const Json& map) {
     for (const Snapshot& each : list->snapshots) names.push_back(each.name);
     which = fmt::format("The volume's snapshots ({})", listed(names));
   }
-  return which + " cannot be read without it. They keep their space on the bricks, in .voldfs/past.";
+  return which + " cannot be read without the volume. They still use disk space on the bricks, in .voldfs/past.";
 }
 
 }  // namespace voldfs::ctl

@@ -15,8 +15,8 @@
 #include "brick/store/past/listings.h"
 #include "brick/store/past/merge.h"
 #include "brick/store/past/recovery.h"
-#include "brick/store/past/revival.h"
-#include "brick/store/past/view.h"
+#include "brick/store/past/snapshot_view.h"
+#include "brick/store/past/undelete.h"
 #include "brick/store/tables/open_files.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/store/scratch_directory.h"
@@ -28,13 +28,13 @@ namespace {
 class MortalDisk : public PlainDisk {
  public:
   int64_t calls_left = INT64_MAX;
-  bool has_room_for_folders = true;
+  bool has_space_for_folders = true;
 
   int openat(int dir, const char* path, int flags, mode_t mode) override {
     return lives() ? PlainDisk::openat(dir, path, flags, mode) : -1;
   }
   int mkdirat(int dir, const char* path, mode_t mode) override {
-    if (has_room_for_folders) return lives() ? PlainDisk::mkdirat(dir, path, mode) : -1;
+    if (has_space_for_folders) return lives() ? PlainDisk::mkdirat(dir, path, mode) : -1;
     errno = ::faccessat(dir, path, F_OK, 0) == 0 ? EEXIST : ENOSPC;
     return -1;
   }
@@ -75,8 +75,8 @@ class MortalDisk : public PlainDisk {
 class KeptBrick : public ::testing::Test {
  protected:
   using Files = std::map<std::string, std::string>;
-  static constexpr std::array<uint64_t, 2> kWindows{0, kSpanBytes - 2 * kPieceBytes};
-  static constexpr uint64_t kWindowBytes = 4 * kPieceBytes;
+  static constexpr std::array<uint64_t, 2> kWindows{0, kSpanBytes - 2 * kChunkBytes};
+  static constexpr uint64_t kWindowBytes = 4 * kChunkBytes;
 
   KeptBrick() {
     options_.path = scratch_ / "brick", options_.map_file = scratch_ / "map", options_.init = true;
@@ -106,12 +106,12 @@ class KeptBrick : public ::testing::Test {
   }
 
   Past& past() { return disk_->past(); }
-  View view(uint32_t snapshot) { return {past(), store_->directories(), snapshot}; }
+  SnapshotView view(uint32_t snapshot) { return {past(), store_->directories(), snapshot}; }
   unique_fd open(const std::string& name) { return unique_fd(::openat(store_->root(), name.c_str(), O_RDWR)); }
   uint64_t draw(uint64_t limit) { return random_() % limit; }
   std::string any_name() { return {static_cast<char>('a' + draw(4))}; }
   off_t any_offset() {
-    return static_cast<off_t>(kWindows.at(draw(2)) + draw(3) * kPieceBytes + draw(2) * draw(kPieceBytes));
+    return static_cast<off_t>(kWindows.at(draw(2)) + draw(3) * kChunkBytes + draw(2) * draw(kChunkBytes));
   }
 
   void create(const std::string& name, const Id& id) {
@@ -126,7 +126,7 @@ class KeptBrick : public ::testing::Test {
 
   void take() {
     const DiskScope scope(&below_);
-    const uint32_t number = past().layers.now()->list.next;
+    const uint32_t number = past().layers.current()->list.next;
     ASSERT_TRUE(past().layers.add(number));
     ASSERT_TRUE(past().layers.change_list([&](SnapshotList& list) {
       list.snapshots.push_back({list.next++, Id::random(), "s" + std::to_string(number), 0, false, 1});
@@ -145,7 +145,7 @@ class KeptBrick : public ::testing::Test {
   }
 
   Result<void> merge() {
-    const auto set = past().layers.now();
+    const auto set = past().layers.current();
     Result<void> done;
     const auto run = [](double, const auto& step) { return step(); };
     for (const auto& layer : set->all)
@@ -162,10 +162,10 @@ class KeptBrick : public ::testing::Test {
   }
   void release(const unique_fd& fd) { store_->open_files().release(get_id(fd.get()).value()); }
 
-  void revive_any(const std::string& name) {
+  void undelete_any(const std::string& name) {
     if (removed_.empty() || expected_.empty()) return;
     const Id id = removed_.at(draw(removed_.size()));
-    const auto entry = revive(past(), *store_, 1, expected_.begin()->first, id);
+    const auto entry = undelete(past(), *store_, 1, expected_.begin()->first, id);
     if (!entry) return;
     if (disk().linkat(store_->open_dir(), id.hex().c_str(), store_->root(), name.c_str(), 0) == 0)
       std::ignore = store_->open_files().named(id);
@@ -177,7 +177,7 @@ class KeptBrick : public ::testing::Test {
     const std::string name = any_name(), other = any_name();
     const int root = store_->root();
     const unique_fd fd = open(name);
-    if (!fd) return draw(2) == 0 ? revive_any(name) : create(name, Id::random());
+    if (!fd) return draw(2) == 0 ? undelete_any(name) : create(name, Id::random());
     const Id id = get_id(fd.get()).value();
     switch (draw(24)) {
       case 0: std::ignore = disk().unlinkat(root, name.c_str(), 0), removed_.push_back(id); break;
@@ -187,7 +187,8 @@ class KeptBrick : public ::testing::Test {
       case 4: std::ignore = disk().setxattrat(fd.get(), "", "user.a", Bytes(draw(2 * kLinkedValueMax)), 0); break;
       case 5: {
         const KeepingScope leaves_and_returns({.is_move = true});
-        if (State::of_inode(fd.get())->attr.nlink == 1 && disk().unlinkat(root, name.c_str(), 0) == 0) create(name, id);
+        if (InodeState::of_inode(fd.get())->attr.nlink == 1 && disk().unlinkat(root, name.c_str(), 0) == 0)
+          create(name, id);
         break;
       }
       case 6 ... 10: std::ignore = disk().ftruncate(fd.get(), any_offset()); break;
@@ -198,15 +199,15 @@ class KeptBrick : public ::testing::Test {
       case 12 ... 13: std::ignore = merge(); break;
       case 14 ... 15:
         if (nameless_) release(std::exchange(nameless_, {}));
-        else if (State::of_inode(fd.get())->attr.nlink == 1) nameless_ = remove_open(name), removed_.push_back(id);
+        else if (InodeState::of_inode(fd.get())->attr.nlink == 1) nameless_ = remove_open(name), removed_.push_back(id);
         break;
       case 16: std::ignore = disk().ftruncate(nameless_.get(), any_offset()); break;
       case 17: std::ignore = disk().pwrite(nameless_.get(), Bytes(100, std::byte{1}), any_offset(), 0); break;
-      default: std::ignore = write(name, any_offset(), 1 + draw(kPieceBytes));
+      default: std::ignore = write(name, any_offset(), 1 + draw(kChunkBytes));
     }
   }
 
-  std::string summary(const State& state, const std::function<size_t(uint64_t, std::span<std::byte>)>& read) {
+  std::string summary(const InodeState& state, const std::function<size_t(uint64_t, std::span<std::byte>)>& read) {
     const wire::Attr& attr = state.attr;
     std::string text = fmt::format("{:o} links={} size={} mtime={}.{} xattrs={}", attr.mode, attr.nlink, attr.size,
                                    attr.mtime, attr.mtime_ns, state.xattrs.size());
@@ -221,7 +222,7 @@ class KeptBrick : public ::testing::Test {
     for (const std::string& name : names) {
       const unique_fd fd = open(name);
       if (!fd) continue;
-      files[name] = summary(State::of_inode(fd.get()).value(), [&](uint64_t offset, std::span<std::byte> out) {
+      files[name] = summary(InodeState::of_inode(fd.get()).value(), [&](uint64_t offset, std::span<std::byte> out) {
         return ::pread(fd.get(), out.data(), out.size(), static_cast<off_t>(offset));
       });
     }
@@ -234,7 +235,7 @@ class KeptBrick : public ::testing::Test {
     for (const std::string& name : names.items) {
       const auto entry = view(snapshot).lookup(kRootId, name);
       if (entry == fail(ENOENT)) continue;
-      const Subject file{entry.value().object, kRootId, name};
+      const ObjectLocator file{entry.value().object, kRootId, name};
       files[name] = summary(view(snapshot).state(file).value(), [&](uint64_t offset, std::span<std::byte> out) {
         return view(snapshot).read(file, offset, out).value();
       });
@@ -251,9 +252,9 @@ class KeptBrick : public ::testing::Test {
   }
 
   // Of the files in all layers.
-  uint64_t kept_bytes() {
+  uint64_t saved_bytes() {
     uint64_t bytes = 0;
-    const auto set = past().layers.now();
+    const auto set = past().layers.current();
     for (const auto& layer : set->all) {
       for (const auto& each :
            std::filesystem::recursive_directory_iterator(options_.path + "/.voldfs/" + layer_path(layer->number))) {
@@ -302,9 +303,9 @@ TEST_F(KeptBrick, MergeOfAFileThatWasCutInAHole_KilledAtEachCall_ShowsTheHole) {
     ASSERT_EQ(disk().ftruncate(open("a").get(), 0) | disk().ftruncate(open("a").get(), kWindowBytes), 0);
     take();
     const uint32_t older = expected_.rbegin()->first;
-    ASSERT_EQ(disk().ftruncate(open("a").get(), kPieceBytes + 100), 0);
+    ASSERT_EQ(disk().ftruncate(open("a").get(), kChunkBytes + 100), 0);
     take();
-    ASSERT_TRUE(write("a", kPieceBytes, 200));
+    ASSERT_TRUE(write("a", kChunkBytes, 200));
     remove(older + 1);
     below_.calls_left = calls;
     const bool has_ended = merge().has_value();
@@ -336,37 +337,37 @@ TEST_F(KeptBrick, TruncationOfAHugeSparseFile_KeepsOnlyItsData) {
   take();
   ASSERT_EQ(disk().ftruncate(open("image").get(), 0), 0);
   EXPECT_EQ(count_records(1), 3);
-  EXPECT_EQ(view(1).next_data({view(1).lookup(kRootId, "image")->object, kRootId, "image"}, kPieceBytes), 1ULL << 40);
+  EXPECT_EQ(view(1).next_data({view(1).lookup(kRootId, "image")->object, kRootId, "image"}, kChunkBytes), 1ULL << 40);
 }
 
 TEST_F(KeptBrick, TruncationThatCannotFit_CopiesNothing) {
   create("a", Id::random());
-  for (const uint64_t span : {0, 1, 2}) ASSERT_TRUE(write("a", span * kSpanBytes, kPieceBytes));
+  for (const uint64_t span : {0, 1, 2}) ASSERT_TRUE(write("a", span * kSpanBytes, kChunkBytes));
   take();
-  uint64_t room = 2 * kPieceBytes;
-  const KeepingScope request({.has_room = [&](uint64_t bytes) { return bytes <= room; }});
-  const auto prepare = [this] { return disk_->prepare_erasure(open("a").get(), 0, UINT64_MAX); };
+  uint64_t space = 2 * kChunkBytes;
+  const KeepingScope request({.has_space = [&](uint64_t bytes) { return bytes <= space; }});
+  const auto prepare = [this] { return disk_->prepare_deallocation(open("a").get(), 0, UINT64_MAX); };
   EXPECT_EQ(prepare(), fail(ENOSPC));
   EXPECT_EQ(count_records(1), 1);  // its state
-  room = 3 * kPieceBytes;
+  space = 3 * kChunkBytes;
   for (const bool is_last : {false, false, true}) EXPECT_EQ(prepare(), is_last);
   EXPECT_EQ(count_records(1), 4);
 }
 
 TEST_F(KeptBrick, TruncationWithoutRoom_SucceedsOnlyIfTheNewDataMakesEnough) {
   create("log", Id::random());
-  ASSERT_TRUE(write("log", 0, 2 * kPieceBytes));
+  ASSERT_TRUE(write("log", 0, 2 * kChunkBytes));
   take();
-  const KeepingScope request({.has_room = [](uint64_t bytes) { return bytes == 0; }});
-  ASSERT_TRUE(write("log", 2 * kPieceBytes, kPieceBytes));
+  const KeepingScope request({.has_space = [](uint64_t bytes) { return bytes == 0; }});
+  ASSERT_TRUE(write("log", 2 * kChunkBytes, kChunkBytes));
   const Files before = live_files();
-  EXPECT_EQ(disk_->prepare_erasure(open("log").get(), 0, UINT64_MAX), fail(ENOSPC));
+  EXPECT_EQ(disk_->prepare_deallocation(open("log").get(), 0, UINT64_MAX), fail(ENOSPC));
   EXPECT_EQ(result_of(disk().ftruncate(open("log").get(), 0)), fail(ENOSPC));
   EXPECT_EQ(live_files(), before);
-  ASSERT_TRUE(write("log", 3 * kPieceBytes, 2 * kPieceBytes));
-  EXPECT_EQ(disk_->prepare_erasure(open("log").get(), 0, UINT64_MAX), true);
+  ASSERT_TRUE(write("log", 3 * kChunkBytes, 2 * kChunkBytes));
+  EXPECT_EQ(disk_->prepare_deallocation(open("log").get(), 0, UINT64_MAX), true);
   EXPECT_EQ(disk().ftruncate(open("log").get(), 0), 0);
-  EXPECT_EQ(State::of_inode(open("log").get())->attr.size, 0);
+  EXPECT_EQ(InodeState::of_inode(open("log").get())->attr.size, 0);
   EXPECT_EQ(files_at(1), expected_[1]);
 }
 
@@ -387,11 +388,11 @@ TEST_F(KeptBrick, NoRoom_RefusesTheChange_AndBreaksNoSnapshot) {
   ASSERT_TRUE(write("a", 0, 100));
   take();
   {
-    const KeepingScope request({.has_room = [](uint64_t) { return false; }});
+    const KeepingScope request({.has_space = [](uint64_t) { return false; }});
     EXPECT_EQ(write("a", 0, 1), fail(ENOSPC));
     EXPECT_EQ(result_of(disk().unlinkat(store_->root(), "a", 0)), fail(ENOSPC));
   }
-  below_.has_room_for_folders = false;
+  below_.has_space_for_folders = false;
   EXPECT_EQ(write("a", 0, 1), fail(ENOSPC));
   EXPECT_EQ(live_files(), expected_[1]);
   EXPECT_EQ(files_at(1), expected_[1]);
@@ -402,13 +403,13 @@ TEST_F(KeptBrick, RemovedFile_HasNoRoomInItsLayer_WaitsAndIsRead) {
   ASSERT_TRUE(write("a", 0, 100));
   take();
   create("b", Id{{2}});  // makes the folders of the root's records
-  below_.has_room_for_folders = false;
+  below_.has_space_for_folders = false;
   ASSERT_EQ(disk().unlinkat(store_->root(), "a", 0), 0);
   EXPECT_EQ(files_at(1), expected_[1]);
   restart();
   EXPECT_EQ(finish_removals(past()), fail(ENOSPC));
   EXPECT_EQ(files_at(1), expected_[1]);
-  below_.has_room_for_folders = true;
+  below_.has_space_for_folders = true;
   EXPECT_TRUE(finish_removals(past()));
   EXPECT_THAT(names_in(past().dot, kTmpFolder).value(), ::testing::IsEmpty());
   EXPECT_EQ(files_at(1), expected_[1]);
@@ -421,9 +422,9 @@ TEST_F(KeptBrick, MovedFile_ComesBackBeforeItHasReachedItsLayer_IsKept) {
   take();
   create("b", Id{{2}});
   const KeepingScope mover({.is_move = true});
-  below_.has_room_for_folders = false;
+  below_.has_space_for_folders = false;
   ASSERT_EQ(disk().unlinkat(store_->root(), "a", 0), 0);
-  below_.has_room_for_folders = true;
+  below_.has_space_for_folders = true;
   create("a", id);
   EXPECT_TRUE(finish_removals(past()));
   EXPECT_EQ(files_at(1), expected_[1]);
@@ -445,15 +446,15 @@ TEST_F(KeptBrick, GrownFile_IsRemoved_KeepsWhatTheSnapshotsShow) {
   create("log", Id::random());
   ASSERT_TRUE(write("log", 0, 6));
   take();
-  ASSERT_TRUE(write("log", 6, 4 * kPieceBytes));
+  ASSERT_TRUE(write("log", 6, 4 * kChunkBytes));
   take();
-  ASSERT_TRUE(write("log", 6 + 4 * kPieceBytes, 4 * kPieceBytes));
+  ASSERT_TRUE(write("log", 6 + 4 * kChunkBytes, 4 * kChunkBytes));
   ASSERT_EQ(disk().unlinkat(store_->root(), "log", 0), 0);
-  EXPECT_LT(kept_bytes(), 5 * kPieceBytes);
+  EXPECT_LT(saved_bytes(), 5 * kChunkBytes);
   EXPECT_EQ(files_at(2), expected_[2]);
   remove(2);
   ASSERT_TRUE(merge());
-  EXPECT_LT(kept_bytes(), kPieceBytes);
+  EXPECT_LT(saved_bytes(), kChunkBytes);
   EXPECT_EQ(files_at(1), expected_[1]);
 }
 
@@ -461,8 +462,8 @@ TEST_F(KeptBrick, GrownFile_IsRemovedBelowTheFloor_BecauseThatFreesRoom) {
   create("log", Id::random());
   ASSERT_TRUE(write("log", 0, 6));
   take();
-  ASSERT_TRUE(write("log", 6, 2 * kPieceBytes));
-  const KeepingScope request({.has_room = [](uint64_t) { return false; }});
+  ASSERT_TRUE(write("log", 6, 2 * kChunkBytes));
+  const KeepingScope request({.has_space = [](uint64_t) { return false; }});
   EXPECT_EQ(disk().unlinkat(store_->root(), "log", 0), 0);
   EXPECT_EQ(files_at(1), expected_[1]);
 }
@@ -473,8 +474,8 @@ TEST_F(KeptBrick, GrownFile_IsReplacedOrRemovedWhileOpenBelowTheFloor) {
   create("replaced", Id::random());
   take();
   create("new", Id::random());
-  for (const char* name : {"open", "replaced"}) ASSERT_TRUE(write(name, 0, 2 * kPieceBytes));
-  const KeepingScope request({.has_room = [](uint64_t) { return false; }});
+  for (const char* name : {"open", "replaced"}) ASSERT_TRUE(write(name, 0, 2 * kChunkBytes));
+  const KeepingScope request({.has_space = [](uint64_t) { return false; }});
   EXPECT_EQ(disk().renameat2(store_->root(), "new", store_->root(), "replaced", 0), 0);
   const std::string nameless = ".voldfs/open/" + open_id.hex();
   EXPECT_EQ(disk().renameat2(store_->root(), "open", store_->root(), nameless.c_str(), RENAME_NOREPLACE), 0);
@@ -483,23 +484,23 @@ TEST_F(KeptBrick, GrownFile_IsReplacedOrRemovedWhileOpenBelowTheFloor) {
 
 TEST_F(KeptBrick, OverwrittenFile_IsRemoved_KeepsOnlyTheOldData) {
   create("image", Id::random());
-  ASSERT_TRUE(write("image", 0, 4 * kPieceBytes));
+  ASSERT_TRUE(write("image", 0, 4 * kChunkBytes));
   take();
-  ASSERT_TRUE(write("image", 0, kPieceBytes) && write("image", 2 * kPieceBytes, 2 * kPieceBytes));
+  ASSERT_TRUE(write("image", 0, kChunkBytes) && write("image", 2 * kChunkBytes, 2 * kChunkBytes));
   ASSERT_EQ(disk().unlinkat(store_->root(), "image", 0), 0);
-  EXPECT_LT(kept_bytes(), 5 * kPieceBytes);
+  EXPECT_LT(saved_bytes(), 5 * kChunkBytes);
   EXPECT_EQ(files_at(1), expected_[1]);
 }
 
 TEST_F(KeptBrick, TemporaryFile_HasNoNameAtAnySnapshot_IsNotKept) {
   take();
   create("tmp", Id::random());
-  ASSERT_TRUE(write("tmp", 0, kPieceBytes));
+  ASSERT_TRUE(write("tmp", 0, kChunkBytes));
   const unique_fd fd = remove_open("tmp");
   take();
-  ASSERT_TRUE(disk().write_all(fd.get(), Bytes(2 * kPieceBytes), 0));
+  ASSERT_TRUE(disk().write_all(fd.get(), Bytes(2 * kChunkBytes), 0));
   take();
-  below_.has_room_for_folders = false;
+  below_.has_space_for_folders = false;
   release(fd);
   EXPECT_EQ(store_->open_files().nameless_count(), 0);
   EXPECT_EQ(count_records(2) + count_records(3), 0);
@@ -511,17 +512,17 @@ TEST_F(KeptBrick, RemovedLog_StaysOpenOverSnapshots_GoesWithTheLastThatShowsIt) 
   ASSERT_TRUE(write("log", 0, 6));
   take();
   const unique_fd fd = remove_open("log");
-  for (const uint64_t pieces : {1, 2}) {
+  for (const uint64_t chunks : {1, 2}) {
     take();
-    ASSERT_TRUE(disk().write_all(fd.get(), Bytes(pieces * kPieceBytes, std::byte{0xff}), 3));
+    ASSERT_TRUE(disk().write_all(fd.get(), Bytes(chunks * kChunkBytes, std::byte{0xff}), 3));
   }
   release(fd);
   EXPECT_EQ(count_records(2) + count_records(3), 0);
-  EXPECT_LT(kept_bytes(), kPieceBytes);
+  EXPECT_LT(saved_bytes(), kChunkBytes);
   EXPECT_EQ(files_at(1), expected_[1]);
   remove(1);
   ASSERT_TRUE(merge());
-  EXPECT_EQ(kept_bytes(), 0);
+  EXPECT_EQ(saved_bytes(), 0);
 }
 
 TEST_F(KeptBrick, LayerWhoseCommitWasMissed_IsReadUntilItIsDeleted) {
@@ -542,7 +543,7 @@ TEST_F(KeptBrick, DamagedList_OneCopyIsEnough_WithoutBothNothingIsDeleted) {
   damage((128 << 10) + 20);
   restart();
   EXPECT_EQ(view(1).check(), fail(EIO));
-  EXPECT_NE(past().layers.now()->list.find("lost-1"), nullptr);
+  EXPECT_NE(past().layers.current()->list.find("lost-1"), nullptr);
 }
 
 }  // namespace

@@ -14,7 +14,7 @@
 #include "brick/store/past/merge.h"
 #include "brick/store/past/record_index.h"
 #include "brick/store/past/recovery.h"
-#include "brick/store/past/view.h"
+#include "brick/store/past/snapshot_view.h"
 #include "brick/store/tables/store.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/store/scratch_directory.h"
@@ -67,7 +67,7 @@ class ManyLayers : public ::testing::Test {
 
   void take() {
     const DiskScope below(&below_);
-    const uint32_t number = past().layers.now()->list.next;
+    const uint32_t number = past().layers.current()->list.next;
     ASSERT_TRUE(past().layers.add(number));
     change_list([&](SnapshotList& list) {
       list.snapshots.push_back({list.next++, Id::random(), fmt::format("s{}", number), 0, false, 1});
@@ -88,7 +88,7 @@ class ManyLayers : public ::testing::Test {
   }
 
   std::string read(uint32_t snapshot, const std::string& name, uint64_t offset = 0) {
-    const View view(past(), store_->directories(), snapshot);
+    const SnapshotView view(past(), store_->directories(), snapshot);
     const auto entry = view.lookup(kRootId, name);
     if (!entry) return ::strerrorname_np(entry.error().code);
     std::string text(3, '\0');
@@ -112,12 +112,12 @@ class ManyLayers : public ::testing::Test {
 TEST_F(ManyLayers, OldestSnapshot_WhateverHasChangedSince_CostsAtMostTwiceTheNewest) {
   const std::array names{"unchanged", "appended", "overwritten", "replaced", "image"};
   for (const char* name : names) write(name, "old");
-  write("image", "old", kSnapshotsMax * kPieceBytes);
+  write("image", "old", kSnapshotsMax * kChunkBytes);
   for (uint32_t number = 1; number <= kSnapshotsMax; ++number) {
     take();
     write("appended", "x", 2 + number);
     write("overwritten", "new");
-    write("image", "new", number * kPieceBytes);
+    write("image", "new", number * kChunkBytes);
     write(fmt::format("made{}", number), "new");
     write("temporary", "new");
     ASSERT_EQ(disk().renameat(store_->root(), "temporary", store_->root(), "replaced"), 0);
@@ -126,23 +126,23 @@ TEST_F(ManyLayers, OldestSnapshot_WhateverHasChangedSince_CostsAtMostTwiceTheNew
     EXPECT_EQ(read(1, name), "old") << name;
     EXPECT_LE(cost_of_reading(1, name), 2 * cost_of_reading(kSnapshotsMax, name)) << name;
   }
-  EXPECT_EQ(read(1, "image", kSnapshotsMax * kPieceBytes), "old");
+  EXPECT_EQ(read(1, "image", kSnapshotsMax * kChunkBytes), "old");
   EXPECT_EQ(read(100, "made99"), "new");
   EXPECT_EQ(read(100, "made100"), "ENOENT");
 }
 
 TEST_F(ManyLayers, Hole_IsCutOffAndFilledManySnapshotsLater_StaysAHole) {
-  ASSERT_EQ(disk().ftruncate(open("file").get(), 2 * kPieceBytes), 0);
+  ASSERT_EQ(disk().ftruncate(open("file").get(), 2 * kChunkBytes), 0);
   for (int number = 1; number <= 12; ++number) {
     take();
     ASSERT_EQ(disk().fchmod(open("file").get(), 0600 + number), 0);
     if (number == 5) {
       ASSERT_EQ(disk().ftruncate(open("file").get(), 0), 0);
     }
-    if (number == 6) write("file", "new", kPieceBytes);
+    if (number == 6) write("file", "new", kChunkBytes);
   }
-  EXPECT_EQ(read(1, "file", kPieceBytes), std::string(3, '\0'));
-  EXPECT_EQ(read(7, "file", kPieceBytes), "new");
+  EXPECT_EQ(read(1, "file", kChunkBytes), std::string(3, '\0'));
+  EXPECT_EQ(read(7, "file", kChunkBytes), "new");
 }
 
 TEST_F(ManyLayers, Records_AreMergedIntoAListedLayer_AreFoundAfterEveryStep) {
@@ -158,7 +158,7 @@ TEST_F(ManyLayers, Records_AreMergedIntoAListedLayer_AreFoundAfterEveryStep) {
   const auto read_all = [&] { return read(1, "a") + read(1, "b") + read(1, "c") + read(1, "d"); };
   ASSERT_EQ(read_all(), "oldoldoldENOENT");
   change_list([](SnapshotList& list) { list.snapshots.erase(list.snapshots.begin() + 2); });
-  const auto layer = past().layers.now()->all.at(2);
+  const auto layer = past().layers.current()->all.at(2);
   const auto run = [&](double /*done*/, const auto& step) {
     return step().map([&] { EXPECT_EQ(read_all(), "oldoldoldENOENT"); });
   };
@@ -172,17 +172,18 @@ TEST_F(ManyLayers, Record_IsAddedToAListedLayer_IsFound) {
   ASSERT_EQ(read(1, "file"), "old");
   const DiskScope below(&below_);
   const RecordPaths paths(2, RecordKey::file(get_id_at(store_->root(), "file").value()));
-  ASSERT_TRUE(past().records.put(*past().layers.now()->all.at(1), paths.state(), {}));  // says that the file is newer
+  ASSERT_TRUE(
+      past().records.put(*past().layers.current()->all.at(1), paths.state(), {}));  // says that the file is newer
   EXPECT_EQ(read(1, "file"), "ENOENT");
-  ASSERT_TRUE(past().records.replace(paths.cut(), std::as_bytes(std::span("12345678", 8))));
-  EXPECT_THAT(past().layers.index()->layers_with(1, paths.cut()).value(), ::testing::ElementsAre(2, 3));
+  ASSERT_TRUE(past().records.replace(paths.truncation(), std::as_bytes(std::span("12345678", 8))));
+  EXPECT_THAT(past().layers.index()->layers_with(1, paths.truncation()).value(), ::testing::ElementsAre(2, 3));
 }
 
 TEST_F(ManyLayers, Layer_IsRemovedAfterACheck_IsMissedByTheNext) {
   for (int number = 1; number <= 3; ++number) take();
-  ASSERT_TRUE(View(past(), store_->directories(), 1).check());
+  ASSERT_TRUE(SnapshotView(past(), store_->directories(), 1).check());
   ASSERT_EQ(::unlinkat(past().dot, layer_path(2).c_str(), AT_REMOVEDIR), 0);
-  EXPECT_EQ(View(past(), store_->directories(), 1).check(), fail(EIO));
+  EXPECT_EQ(SnapshotView(past(), store_->directories(), 1).check(), fail(EIO));
 }
 
 TEST(RecordIndexLimits, RandomRecords_AtEveryLimit_AreNeverMissed) {
@@ -213,8 +214,8 @@ TEST(RecordIndexLimits, RandomRecords_AtEveryLimit_AreNeverMissed) {
       expected.insert(kLayers);
       const LayerNumbers found = index.layers_with(first, layer_path(first) + within).value();
       ASSERT_THAT(found, ::testing::IsSupersetOf(expected)) << within;
-      const bool has_room = limits.bytes_max > 4'096 && limits.listed_max > 4;
-      if (has_room) {
+      const bool has_space = limits.bytes_max > 4'096 && limits.listed_max > 4;
+      if (has_space) {
         ASSERT_EQ(found.size(), expected.size()) << within;
       }
       ASSERT_LE(index.bytes(), limits.bytes_max);

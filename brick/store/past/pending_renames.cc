@@ -1,4 +1,4 @@
-#include "brick/store/past/settled_names.h"
+#include "brick/store/past/pending_renames.h"
 
 #include "brick/store/disk/attributes/entry_marks.h"
 #include "brick/store/entry/txn_log.h"
@@ -10,7 +10,8 @@
 namespace voldfs::store::past {
 namespace {
 
-// A record outlives its cleanup for a while. Only the mark shows that the old name has not changed yet.
+// Returns whether the transaction's old name is on this brick and has not changed yet. Only the mark on the name shows
+// that, because a transaction's record remains for a while after its cleanup.
 Result<bool> has_marked_name(Store& store, const TxnValue& txn) {
   if (txn.record.from.brick != store.identity().brick || !wire::check_name(txn.old_name)) return false;
   const auto dir = store.directories().find(txn.record.from.dir);
@@ -21,7 +22,7 @@ Result<bool> has_marked_name(Store& store, const TxnValue& txn) {
 
 }  // namespace
 
-Result<Bytes> list_committed(const Store& store) {
+Result<Bytes> list_committed_renames(const Store& store) {
   Bytes list;
   const auto add = [&](const TxnValue& txn) {
     if (txn.record.state != wire::TxnState::kCommitted || txn.old_name.empty() ||
@@ -35,24 +36,24 @@ Result<Bytes> list_committed(const Store& store) {
   return each_txn(store, {}, add).map([&] { return std::move(list); });
 }
 
-Result<void> open_layer(Past& past, Store& store, uint32_t number, std::span<const std::byte> committed) {
-  std::vector<TxnValue> unsettled;
+Result<void> create_layer(Past& past, Store& store, uint32_t number, std::span<const std::byte> committed) {
+  std::vector<TxnValue> pending;
   while (!committed.empty()) {
     const auto size = wire::take_value<uint32_t>(committed);
     auto txn = size && *size <= committed.size() ? decode_txn(committed.first(*size)) : fail(EPROTO);
     const auto is_marked = txn ? has_marked_name(store, *txn) : fail(EPROTO);
     if (!is_marked) return fail(is_marked.error());
-    if (*is_marked) unsettled.push_back(std::move(*txn));
+    if (*is_marked) pending.push_back(std::move(*txn));
     committed = committed.subspan(*size);
   }
   const DiskScope below(&past.disk);
   const auto layer = past.layers.add(number);
   if (!layer) return fail(layer.error());
-  for (const TxnValue& txn : unsettled) {
+  for (const TxnValue& txn : pending) {
     wire::Link next = txn.record.kind == wire::TxnKind::kExchange ? txn.record.replaced : wire::Link{};
     next.state = wire::LinkState::kCommitted;
     const std::string path =
-        RecordPaths(number, RecordKey::directory(txn.record.from.dir)).settled() + '/' + txn.old_name;
+        RecordPaths(number, RecordKey::directory(txn.record.from.dir)).pending_renames() + '/' + txn.old_name;
     if (auto put = past.records.put(**layer, path, encode_occupant(next)); !put) return put;
   }
   return {};

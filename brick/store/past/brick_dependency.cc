@@ -1,4 +1,4 @@
-#include "brick/store/past/brick_part.h"
+#include "brick/store/past/brick_dependency.h"
 
 #include <algorithm>
 #include <functional>
@@ -6,15 +6,15 @@
 
 #include "brick/base/disk/listing.h"
 #include "brick/store/past/records.h"
-#include "brick/store/past/view.h"
+#include "brick/store/past/snapshot_view.h"
 
 namespace voldfs::store::past {
 namespace {
 
-// Whether the brick had the object at the snapshot, in a role that a reader depends on.
-Result<bool> is_part_of_snapshot(const View& view, const Id& id, std::span<const uint32_t> epochs) {
+// Returns whether the brick had the object at the snapshot, in a role that a reader depends on.
+Result<bool> is_part_of_snapshot(const SnapshotView& view, const Id& id, std::span<const uint32_t> epochs) {
   const auto entry =
-      view.state({.ref = {id, {}}}).and_then([&](const State& then) { return View::describe(id, then); });
+      view.state({.ref = {id, {}}}).and_then([&](const InodeState& then) { return SnapshotView::describe(id, then); });
   if (!entry) return entry.error().code == ENOENT ? Result<bool>(false) : fail(entry.error());
   if (entry->type != wire::ObjectType::kDirectory || (entry->dir.role & wire::kRoleHome) != 0) return true;
   return (entry->dir.role & wire::kRoleMember) != 0 && std::ranges::find(epochs, entry->dir.epoch) != epochs.end();
@@ -35,15 +35,15 @@ Result<bool> any_in_folder(int dot, const std::string& folder,
 
 }  // namespace
 
-Result<bool> has_part_in_snapshot(Past& past, Directories& directories, uint32_t snapshot,
+Result<bool> snapshot_needs_brick(Past& past, Directories& directories, uint32_t snapshot,
                                   std::span<const uint32_t> epochs, const std::atomic<bool>& stop) {
-  const View view(past, directories, snapshot);
+  const SnapshotView view(past, directories, snapshot);
   const auto examine_record = [&](const char* name) -> Result<bool> {
     if (stop) return fail(ECANCELED);
     const auto id = id_of_record(name);
     return id ? is_part_of_snapshot(view, *id, epochs) : false;
   };
-  const auto set = past.layers.now();
+  const auto set = past.layers.current();
   const LayerSpan layers = set->between(snapshot);
   Result<bool> found = false;
   // The newest layer comes first, because a merge moves records to older ones.
