@@ -70,7 +70,7 @@ Result<void> tell_quota_places(store::Store& store, std::span<const std::byte> a
 }
 
 void tell_quotas_of(const store::QuotaLedger& ledger, uint32_t label, wire::ReplyBuilder& reply) {
-  const std::vector<uint32_t> numbers = ledger.quotas_of(label);
+  const std::vector<uint32_t> numbers = ledger.tree().quotas_of(label);
   wire::append_bytes(reply.data, std::as_bytes(std::span(numbers)));
 }
 
@@ -140,7 +140,7 @@ Result<void> answer_quota(store::Store& store, const wire::RequestView& request,
     case wire::QuotaQuery::kSpace:
       if (peers) peers->refresh();
       return store::quota_of_directory(store, body->id).map([&](uint32_t number) {
-        reply.set_body(ledger.space(number));
+        reply.set_body(ledger.enforcer().space(number));
       });
     case wire::QuotaQuery::kChild:
       return quota_child(store, body->id, std::string(request.name)).map([&](const auto& child) {

@@ -41,7 +41,7 @@ Result<void> QuotaBorder::admit_link(const wire::LinkBody& link) {
   if (!target || *target == kWholeVolume) return {};  // the operation meets the same error
   const auto file = file_at(store_.identity().brick, link.object);
   if (!file || file->quotas.empty()) return {};
-  return ledger_.reserve({*target, file->usage}, room_, file->quotas);
+  return ledger_.enforcer().reserve({*target, file->usage}, room_, file->quotas);
 }
 
 // It goes by the directories' ancestors, because labels lag during a scan.
@@ -58,14 +58,15 @@ Result<void> QuotaBorder::admit_move(const wire::Place& from, const Id& to, cons
   if (!moved && moved.error().code != EISDIR) return pass_unknown(moved.error());
   if (!moved && !ledger_.nests()) return fail(EXDEV);
   if (moved) present->insert(present->end(), moved->quotas.begin(), moved->quotas.end());
-  return ledger_.reserve({*target, moved ? moved->usage : wire::QuotaUsage::of_directories(1)}, room_, *present);
+  return ledger_.enforcer().reserve({*target, moved ? moved->usage : wire::QuotaUsage::of_directories(1)}, room_,
+                                    *present);
 }
 
 // Never empty. ESTALE: that brick has other quotas than this one.
 Result<QuotaBorder::Quotas> QuotaBorder::quotas_at(const wire::Place& place) const {
   const auto own = store_.directories().find_in_tree(place.dir).and_then(  // only with a copy is the nesting known
       [&](const store::DirectoryPtr&) { return store::quota_of_directory(store_, place.dir); });
-  if (own) return ledger_.quotas_of(*own);
+  if (own) return ledger_.tree().quotas_of(*own);
   const auto reply = ask(place.brick, {.query = wire::QuotaQuery::kOwner, .id = place.dir}, {});
   const auto owner = reply ? reply->body<wire::QuotaOwner>() : fail(reply.error());
   if (!owner) return fail(owner.error());
@@ -76,7 +77,7 @@ Result<QuotaBorder::Quotas> QuotaBorder::quotas_at(const wire::Place& place) con
 
 Result<QuotaBorder::File> QuotaBorder::file_at(int fd) const {
   return store::read_file_charge(ledger_, fd).map([&](const store::QuotaCharge& charge) {
-    return File{charge.usage, ledger_.quotas_of(charge.label)};
+    return File{charge.usage, ledger_.tree().quotas_of(charge.label)};
   });
 }
 

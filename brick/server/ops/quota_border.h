@@ -39,7 +39,7 @@ class QuotaBorder {
 
   store::Store& store_;
   store::QuotaLedger& ledger_;
-  store::QuotaLedger::Reservation room_;
+  store::QuotaReservation room_;
 };
 
 }  // namespace voldfs::server

@@ -34,7 +34,7 @@ Result<bool> may_have_reservation(const QuotaLedger& ledger, int fd) {
   fsxattr attributes{};
   if (::ioctl(fd, FS_IOC_FSGETXATTR, &attributes) != 0) return fail_errno();
   if ((attributes.fsx_xflags & FS_XFLAG_PREALLOC) == 0) return false;  // XFS sets it at a file's first fallocate(2).
-  return read_quota_label(fd).map([&](uint32_t label) { return ledger.space(label).blocks == 0; });
+  return read_quota_label(fd).map([&](uint32_t label) { return ledger.enforcer().space(label).blocks == 0; });
 }
 
 // The whole blocks between the file's end and `offset`. It is empty on other file systems than XFS.
@@ -67,10 +67,10 @@ Result<void> free_speculative_blocks(const QuotaLedger& ledger, int fd, uint64_t
 HoleGuard::HoleGuard(QuotaLedger& ledger, const Object& file, uint64_t offset) {
   const bool measures_holes = offset != 0 && ledger.is_on() && ledger.hole_rule() == HoleRule::kMeasure;
   if (!measures_holes || gap_on_xfs(file.fd(), offset).value_or(Extent()).end == 0) {
-    beside_others_ = std::shared_lock(ledger.write_lock(file.id()));
+    beside_others_ = std::shared_lock(ledger.locks().write_lock(file.id()));
     return;
   }
-  alone_ = std::unique_lock(ledger.write_lock(file.id()));
+  alone_ = std::unique_lock(ledger.locks().write_lock(file.id()));
   const auto freed = free_speculative_blocks(ledger, file.fd(), offset);
   // An immutable or running file, or a full disk, is no fault of the brick.
   if (freed || freed.error().code == EPERM || freed.error().code == ETXTBSY || is_full(freed.error())) return;

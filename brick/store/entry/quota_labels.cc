@@ -15,7 +15,7 @@ bool is_not_here(Error error) { return error.code == wire::kDirAbsent || error.c
 
 // Read it under the entry's lock. A scan that follows a change of this label then corrects the entry.
 Result<uint32_t> label_within(const QuotaLedger& ledger, const Directory& dir) {
-  return read_quota_label(dir.fd()).map([&](uint32_t label) { return ledger.meaning_of(label); });
+  return read_quota_label(dir.fd()).map([&](uint32_t label) { return ledger.tree().meaning_of(label); });
 }
 
 // A parked subdirectory is not among its parent's entries. The last scan of a quota labels those.
@@ -36,15 +36,15 @@ Result<void> inherit_label(Store& store, const Directory& dir, const Id& parent_
   if (!parent && !is_not_here(parent.error())) return fail(parent.error());
   CountedInode inode(&ledger, dir.fd());
   if (!inode || inode.status().st_nlink == 0) return {};
-  const uint32_t own = ledger.number_of(dir.id()), former = inode.label();
+  const uint32_t own = ledger.tree().number_of(dir.id()), former = inode.label();
   const auto around = parent ? label_within(ledger, **parent) : former;
   if (!around) return fail(around.error());
-  if (own != kWholeVolume && parent) ledger.nest(own, *around);
+  if (own != kWholeVolume && parent) ledger.tree().nest(own, *around);
   const uint32_t label = own != kWholeVolume || dir.is_root() ? own : *around;
   if (label == former) return {};
   if (!is_new) keep_ctime(dir.fd());
   if (auto set = inode.set_label(label); !set) return set;
-  if (!is_new && may_have_children(store, dir)) ledger.queue_scan({dir.id(), label, former});
+  if (!is_new && may_have_children(store, dir)) ledger.scans().queue({dir.id(), label, former});
   return {};
 }
 
@@ -61,7 +61,8 @@ void label_name(Store& store, const Directory& dir, const std::string& name, con
   if (!done && done.error().code == EISDIR)
     done = get_id_at(dir.fd(), name.c_str()).map([&](const Id& id) { label_directory(store, id); });
   // A directory without an id is labelled when it is adopted.
-  if (!done && done.error().code != ENODATA && done.error().code != ENOENT) ledger.note_failure(done.error(), name);
+  if (!done && done.error().code != ENODATA && done.error().code != ENOENT)
+    ledger.recount().note_failure(done.error(), name);
 }
 
 }  // namespace
@@ -70,7 +71,9 @@ NewInode::NewInode(Store& store, const Directory& dir) : ledger_(store.quotas())
 
 Result<void> NewInode::admit(const wire::QuotaUsage& usage) {
   if (!ledger_.is_on()) return {};
-  return label_within(ledger_, dir_).and_then([&](uint32_t label) { return ledger_.reserve({label, usage}, room_); });
+  return label_within(ledger_, dir_).and_then([&](uint32_t label) {
+    return ledger_.enforcer().reserve({label, usage}, room_);
+  });
 }
 
 Result<void> NewInode::identify(int at, const char* name, const Id& id) {
@@ -80,7 +83,7 @@ Result<void> NewInode::identify(int at, const char* name, const Id& id) {
   return label_within(ledger_, dir_).and_then([&](uint32_t label) { return inode.set_label(label); });
 }
 
-void label_entry(Store& store, const Directory& dir, const std::string& name, const QuotaLedger::Scan* scan) {
+void label_entry(Store& store, const Directory& dir, const std::string& name, const QuotaScan* scan) {
   label_name(store, dir, name,
              [&](CountedInode& file, uint32_t quota) { return relabel_met(store.quotas(), file, quota, scan); });
 }
@@ -108,19 +111,20 @@ void label_directory(Store& store, const Id& id, bool is_new) {
     done = inherit_label(store, **dir, parent, is_new);
   }
   if (!done && !is_not_here(done.error()) && !(dir && (*dir)->removed()))
-    store.quotas().note_failure(done.error(), id.hex());
+    store.quotas().recount().note_failure(done.error(), id.hex());
 }
 
 void label_orphan(Store& store, int dir, const std::string& name) {
   CountedInode inode(&store.quotas(), dir, name.c_str());
   if (!inode || inode.status().st_nlink != 1) return;
-  if (const auto set = inode.set_label(kUncounted); !set) store.quotas().note_failure(set.error(), name);
+  if (const auto set = inode.set_label(kUncounted); !set) store.quotas().recount().note_failure(set.error(), name);
 }
 
 Result<uint32_t> quota_of_directory(Store& store, const Id& id) {
   Id at = id;
   for (size_t depth = 0; depth < kQuotaAncestorsMax; ++depth) {
-    if (const uint32_t number = store.quotas().number_of(at); number != kWholeVolume || at == kRootId) return number;
+    if (const uint32_t number = store.quotas().tree().number_of(at); number != kWholeVolume || at == kRootId)
+      return number;
     const auto dir = store.directories().find_in_tree(at);
     if (!dir) break;
     at = (*dir)->record().parent;

@@ -25,11 +25,11 @@ class NewInode {
  private:
   QuotaLedger& ledger_;
   const Directory& dir_;
-  QuotaLedger::Reservation room_;
+  QuotaReservation room_;
 };
 
 // Call one of these three under the name's lock. The first is for what a walk, an adoption or a mover brings.
-void label_entry(Store& store, const Directory& dir, const std::string& name, const QuotaLedger::Scan* scan = nullptr);
+void label_entry(Store& store, const Directory& dir, const std::string& name, const QuotaScan* scan = nullptr);
 void label_link(Store& store, const Directory& dir, const std::string& name);
 // `from`: the directory of the former name; null: it was parked.
 void label_renamed(Store& store, const Directory* from, const Directory& dir, const std::string& name);

@@ -58,7 +58,7 @@ QuotaCounter::QuotaCounter(Store& store) : store_(store), ledger_(store.quotas()
     counted_generation_ = saved->generation;
     counted_at_s_ = saved->counted_at_s;
   } else {
-    ledger_.note_failure(saved.error(), kQuotaFileName);
+    ledger_.recount().note_failure(saved.error(), kQuotaFileName);
   }
   save(false);
 }
@@ -83,7 +83,7 @@ void QuotaCounter::take_table() {
 }
 
 void QuotaCounter::heed_map() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (thread_.stop_token().stop_requested()) return;
   take_table();
   if (ledger_.is_on() && std::exchange(may_start_, false)) thread_.start("quota_counter", [this] { run(); });
@@ -91,7 +91,7 @@ void QuotaCounter::heed_map() {
 
 void QuotaCounter::stop(bool is_orderly) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     thread_.stop();
   }
   thread_.join();
@@ -117,7 +117,7 @@ bool QuotaCounter::is_time_to_recount() const {
   constexpr int64_t kAheadSecondsMax = int64_t{24} * 3600;
   const int64_t now_s = ::time(nullptr);
   const bool is_old = now_s - kRecountPeriod_s > counted_at_s_ || now_s + kAheadSecondsMax < counted_at_s_;
-  const bool is_due = ledger_.is_recount_due() || is_old;
+  const bool is_due = ledger_.recount().is_due() || is_old;
   const bool is_wanted = ledger_.audit().is_requested() && boottime_ms() >= audit_from_ms_;
   return (is_due || is_wanted) && boottime_ms() >= recount_from_ms_;
 }
@@ -127,7 +127,7 @@ bool QuotaCounter::is_time_to_recount() const {
 void QuotaCounter::recount() {
   const int64_t begun_ms = boottime_ms();
   counted_generation_ = generation_;
-  ledger_.begin_recount();
+  ledger_.recount().begin();
   Count count{{store_.directory().pacer(), JobKind::kQuotaCount}};
   drain_requests(count);  // they may have begun while quotas were off
   ledger_.audit().begin();
@@ -141,7 +141,7 @@ void QuotaCounter::recount() {
                [this](const std::string& name) { const CountedInode met(&ledger_, store_.open_dir(), name.c_str()); });
   drain_requests(count);
   if (!goes_on() || counted_generation_ != generation_) return;
-  const uint32_t failures = ledger_.end_recount();
+  const uint32_t failures = ledger_.recount().end();
   const int64_t took_ms = boottime_ms() - begun_ms;
   counted_at_s_ = ::time(nullptr);
   retry_ms_ = failures == 0 ? 0 : std::clamp(2 * retry_ms_, kRecountRetryMs, kRecountRetryMaxMs);
@@ -153,7 +153,7 @@ void QuotaCounter::recount() {
 void QuotaCounter::scan_all_directories(Count& count) {
   for (Id after; goes_on();) {
     const auto ids = store_.directories().list(after, SIZE_MAX);
-    if (!ids) ledger_.note_failure(ids.error(), ".voldfs/index");
+    if (!ids) ledger_.recount().note_failure(ids.error(), ".voldfs/index");
     if (!ids || ids->empty()) break;
     for (const Id& id : *ids) {
       count.job.set_progress(share_of_ids_below(id));
@@ -174,23 +174,23 @@ void QuotaCounter::label_trees() {
 }
 
 void QuotaCounter::run_queued_scans(Count& count) {
-  while (const auto scan = goes_on() ? ledger_.take_scan() : std::nullopt) {
+  while (const auto scan = goes_on() ? ledger_.scans().take() : std::nullopt) {
     // The first scan of a quota labels its directory, which queues the scan of the entries.
     label_directory(store_, scan->directory);
     if (!scan->is_first) scan_directory(count, scan->directory, &*scan);
-    if (ledger_.is_last_scan(*scan)) {
+    if (ledger_.scans().is_last(*scan)) {
       drain_requests(count);  // a rename may still have to label what it has moved
       scan_parked(count);
     }
     if (!goes_on()) ledger_.request_recount();
-    ledger_.end_scan(*scan);
+    ledger_.scans().end(*scan);
   }
 }
 
-void QuotaCounter::scan_directory(Count& count, const Id& id, const QuotaLedger::Scan* scan) {
+void QuotaCounter::scan_directory(Count& count, const Id& id, const QuotaScan* scan) {
   pace(count);
   const auto dir = store_.directories().find_in_tree(id);
-  if (!dir && dir.error().is_errno()) ledger_.note_failure(dir.error(), id.hex());
+  if (!dir && dir.error().is_errno()) ledger_.recount().note_failure(dir.error(), id.hex());
   if (!dir) return;
   scan_entries(count, (*dir)->fd(), [&](const std::string& name) {
     if ((*dir)->is_own_name(name)) return;
@@ -214,13 +214,14 @@ void QuotaCounter::scan_parked(Count& count) {
 void QuotaCounter::scan_entries(Count& count, int dir, const std::function<void(const std::string&)>& visit) {
   const auto read = each_entry(dir, ".", [&](const dirent& entry) {
     visit(entry.d_name);
-    ledger_.note_scanned();
+    ledger_.scans().note_scanned();
     if (count.names_expected > 0) count.job.set_progress(++count.names_met / count.names_expected);
     save_if_due();
     pace(count);
     return goes_on();
   });
-  if (!read && read.error().code != ENOENT) ledger_.note_failure(read.error(), get_id(dir).value_or(Id{}).hex());
+  if (!read && read.error().code != ENOENT)
+    ledger_.recount().note_failure(read.error(), get_id(dir).value_or(Id{}).hex());
 }
 
 void QuotaCounter::pace(Count& count) {

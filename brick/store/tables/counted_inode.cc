@@ -90,7 +90,7 @@ Result<QuotaCharge> read_file_charge(const QuotaLedger& ledger, int fd) {
   const auto label = read_quota_label(fd);
   const auto holes = may_have_noted_holes(ledger.hole_rule(), file) ? read_quota_number<uint64_t>(fd, kXattrHoles) : 0;
   if (!label || !holes) return fail(label ? holes.error() : label.error());
-  return QuotaCharge{ledger.meaning_of(*label), usage_without_holes(file.st_size, *holes)};
+  return QuotaCharge{ledger.tree().meaning_of(*label), usage_without_holes(file.st_size, *holes)};
 }
 
 CountedInode::CountedInode(QuotaLedger* ledger, int at, const char* name) : ledger_(ledger), name_(name) {
@@ -98,19 +98,19 @@ CountedInode::CountedInode(QuotaLedger* ledger, int at, const char* name) : ledg
   const auto begun = begin(at);
   if (begun) return;
   lock_ = {};
-  if (begun.error().code != ENOENT) ledger->note_failure(begun.error(), name);
+  if (begun.error().code != ENOENT) ledger->recount().note_failure(begun.error(), name);
 }
 
 Result<void> CountedInode::begin(int at) {
   if (*name_ != '\0') opened_.reset(::openat(at, name_, O_PATH | O_NOFOLLOW | O_CLOEXEC));
   fd_ = *name_ != '\0' ? opened_.get() : at;
   if (fd_ < 0 || ::fstat(fd_, &status_) != 0) return fail_errno();
-  lock_ = std::unique_lock(ledger_->inode_lock(status_.st_ino));
+  lock_ = std::unique_lock(ledger_->locks().inode_lock(status_.st_ino));
   hole_rule_ = ledger_->hole_rule();
   const auto label = read_quota_label(fd_);
   if (!label) return fail(label.error());
   has_id_ = *label != kWholeVolume;
-  label_ = before_.label = ledger_->meaning_of(*label);
+  label_ = before_.label = ledger_->tree().meaning_of(*label);
   return measure(false).map([this](const wire::QuotaUsage& usage) { before_.usage = usage; });
 }
 
@@ -118,7 +118,7 @@ CountedInode::~CountedInode() {
   if (!*this) return;
   const int error = errno;
   if (const auto usage = measure(true)) ledger_->record(status_.st_ino, before_, {label_, *usage}, *room_);
-  else ledger_->note_failure(usage.error(), name_);
+  else ledger_->recount().note_failure(usage.error(), name_);
   errno = error;
 }
 
@@ -162,7 +162,7 @@ Result<wire::QuotaUsage> CountedInode::measure_file(bool renews_holes) {
       hole_rule_ == HoleRule::kMeasure && size >= kHoleMib ? mib_of_holes(size, bytes_within_size()) : 0;
   if (holes_mib_ && now != *holes_mib_) {
     if (const auto set = set_attribute(kXattrHoles, quota_number_bytes(now))) holes_mib_ = now;
-    else ledger_->note_failure(set.error(), name_);
+    else ledger_->recount().note_failure(set.error(), name_);
   }
   return usage_without_holes(size, holes_mib_.value_or(0));
 }
@@ -173,8 +173,8 @@ Result<void> CountedInode::check_quotas_of_other_names() {
   const auto shares = read_name_shares(fd_);
   if (!shares) return fail(shares.error());
   for (const NameTally::Share& share : *shares) {
-    QuotaLedger::Reservation nothing;
-    if (auto room = ledger_->reserve({share.quota, {}}, nothing); !room) return room;
+    QuotaReservation nothing;
+    if (auto room = ledger_->enforcer().reserve({share.quota, {}}, nothing); !room) return room;
   }
   return {};
 }
@@ -196,7 +196,7 @@ Result<void> CountedInode::admit_range(uint64_t offset, uint64_t size) {
   const uint64_t holes = hole_rule_ == HoleRule::kMeasure ? mib_of_holes(new_size, bytes_within_size() + added) : 0;
   const uint64_t has = std::max<uint64_t>(before_.usage.blocks, 1), wants = usage_without_holes(new_size, holes).blocks;
   // A truncation needs no room, although it adds up to a MiB. So blocks that count already are asked for too.
-  return ledger_->reserve({label_, {.blocks = std::max(wants, has) - has}}, growth_);
+  return ledger_->enforcer().reserve({label_, {.blocks = std::max(wants, has) - has}}, growth_);
 }
 
 Result<void> CountedInode::set_label(uint32_t label) {
@@ -221,7 +221,7 @@ Result<void> CountedWrite::admit(QuotaLedger& ledger, int fd, std::optional<uint
     return offset && ::fstat(fd, &file) == 0 && *offset + size <= wire::QuotaUsage::of_file(file.st_size).bytes();
   };
   if (ends_within()) {
-    overwrite_ = std::shared_lock(ledger.inode_lock(file.st_ino));
+    overwrite_ = std::shared_lock(ledger.locks().inode_lock(file.st_ino));
     if (ends_within() && holes_filled_by(ledger.hole_rule(), fd, file, *offset, *offset + size) == 0) return {};
     overwrite_.unlock();
   }

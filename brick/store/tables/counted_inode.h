@@ -39,7 +39,7 @@ class [[nodiscard]] CountedInode {
   Result<void> admit_size(uint64_t size);
   Result<void> admit_range(uint64_t offset, uint64_t size);
   // The change ends this reservation, which outlives this object.
-  void use(QuotaLedger::Reservation& room) { room_ = &room; }
+  void use(QuotaReservation& room) { room_ = &room; }
   // A stub, and a file that is not adopted yet, get no attributes.
   Result<void> set_label(uint32_t label);
   Result<void> set_attribute(const char* name, std::span<const std::byte> value);  // empty: removes it
@@ -64,8 +64,8 @@ class [[nodiscard]] CountedInode {
   std::optional<uint64_t> holes_mib_;  // as noted on the file; none: not read
   QuotaCharge before_;
   uint32_t label_ = kWholeVolume;
-  QuotaLedger::Reservation growth_;
-  QuotaLedger::Reservation* room_ = &growth_;
+  QuotaReservation growth_;
+  QuotaReservation* room_ = &growth_;
 };
 
 // Encloses a write. Those that add no block share the inode's lock, and so run in parallel.

@@ -3,13 +3,13 @@
 namespace voldfs::store {
 
 void LabelAudit::begin() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_requested_ = false;
   evidence_ = Evidence{};
 }
 
 void LabelAudit::note(uint64_t inode, bool is_founded) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!evidence_ || evidence_->founded.contains(inode)) return;
   if (is_founded) evidence_->founded.insert(inode);
   if (is_founded && evidence_->doubted.contains(inode)) --evidence_->unfounded;
@@ -17,18 +17,18 @@ void LabelAudit::note(uint64_t inode, bool is_founded) {
 }
 
 bool LabelAudit::conclude() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (evidence_) evidence_->is_whole = true;
   return evidence_ && evidence_->unfounded != 0;
 }
 
 bool LabelAudit::refutes(uint64_t inode) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return evidence_ && evidence_->is_whole && evidence_->doubted.contains(inode) && !evidence_->founded.contains(inode);
 }
 
 void LabelAudit::end() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   evidence_.reset();
 }
 

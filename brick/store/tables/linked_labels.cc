@@ -12,10 +12,10 @@ Result<void> edit_tally(QuotaLedger& ledger, CountedInode& file, uint32_t names,
   const auto stored = read_name_shares(file.fd());
   if (!stored) return fail(stored.error());
   std::vector<NameTally::Share> shares = *stored;
-  for (NameTally::Share& share : shares) share.quota = ledger.meaning_of(share.quota);
+  for (NameTally::Share& share : shares) share.quota = ledger.tree().meaning_of(share.quota);
   NameTally tally(file.label(), names, shares);
   edit(tally);
-  tally.prefer_inner([&](uint32_t inner, uint32_t outer) { return ledger.is_within(inner, outer); });
+  tally.prefer_inner([&](uint32_t inner, uint32_t outer) { return ledger.tree().is_within(inner, outer); });
   if (auto set = file.set_label(tally.label()); !set) return set;
   shares = tally.others();
   return shares == *stored ? Result<void>() : file.set_attribute(kXattrQuotaNames, std::as_bytes(std::span(shares)));
@@ -25,7 +25,7 @@ Result<void> edit_tally(QuotaLedger& ledger, CountedInode& file, uint32_t names,
 Result<uint32_t> quota_of_names_in(const QuotaLedger& ledger, int dir) {
   const auto id = get_id(dir);
   if (!id) return id.error().code == ENODATA ? Result<uint32_t>(kUncounted) : fail(id.error());
-  return read_quota_label(dir).map([&](uint32_t label) { return ledger.meaning_of(label); });
+  return read_quota_label(dir).map([&](uint32_t label) { return ledger.tree().meaning_of(label); });
 }
 
 // Returns `result`, which is that of the call that was to remove the name.
@@ -34,7 +34,7 @@ int after_name_removed(int result, QuotaLedger& ledger, CountedInode& file, int 
   const auto done = quota_of_names_in(ledger, dir).and_then([&](uint32_t quota) {
     return relabel_for(ledger, file, {quota, std::nullopt});
   });
-  if (!done) ledger.note_failure(done.error(), name);
+  if (!done) ledger.recount().note_failure(done.error(), name);
   return result;
 }
 
@@ -45,8 +45,8 @@ Result<void> relabel_for(QuotaLedger& ledger, CountedInode& file, const NameChan
   if (names <= 1) return change.to ? file.set_label(*change.to) : Result<void>();
   ledger.audit().note(file.status().st_ino, true);
   // During a scan nobody knows under which quota the name is tallied.
-  const bool meets_scan =
-      (change.from && ledger.is_labelling(*change.from)) || (change.to && ledger.is_labelling(*change.to));
+  const bool meets_scan = (change.from && ledger.scans().is_labeling(*change.from)) ||
+                          (change.to && ledger.scans().is_labeling(*change.to));
   return edit_tally(ledger, file, change.from ? names : names - 1, [&](NameTally& tally) {
     const bool was_mixed = tally.is_mixed();
     if (change.from && change.to) tally.move(*change.from, *change.to);
@@ -57,7 +57,7 @@ Result<void> relabel_for(QuotaLedger& ledger, CountedInode& file, const NameChan
   });
 }
 
-Result<void> relabel_met(QuotaLedger& ledger, CountedInode& file, uint32_t quota, const QuotaLedger::Scan* scan) {
+Result<void> relabel_met(QuotaLedger& ledger, CountedInode& file, uint32_t quota, const QuotaScan* scan) {
   const auto names = static_cast<uint32_t>(file.status().st_nlink);
   if (names == 0) return {};
   const uint64_t inode = file.status().st_ino;

@@ -15,7 +15,7 @@ struct NameChange {
 Result<void> relabel_for(QuotaLedger& ledger, CountedInode& file, const NameChange& change);
 
 // A walk has met a name in `quota`. `scan`: the reason for the walk; null: a recount, or none.
-Result<void> relabel_met(QuotaLedger& ledger, CountedInode& file, uint32_t quota, const QuotaLedger::Scan* scan);
+Result<void> relabel_met(QuotaLedger& ledger, CountedInode& file, uint32_t quota, const QuotaScan* scan);
 
 // Disk::unlinkat() of what may be a user's file.
 int unlink_counted(QuotaLedger* ledger, int dir, const char* name);

@@ -7,22 +7,24 @@
 
 namespace voldfs::store {
 
-// Which quota lies in which, by their numbers, as this brick's copies of their directories say. It is always a forest
-// below kWholeVolume. Not thread-safe.
+// Records which quota is nested in which, according to this brick's copies of their directories. The quotas always form
+// a tree whose root is kWholeVolume. This class is not thread-safe.
 class QuotaNesting {
  public:
-  using Outers = std::map<uint32_t, uint32_t>;  // of the quotas that lie in another than the root's
-  // Told of each change. The quotas around `from` and `to` are not affected by it.
+  // Maps a quota to the one that directly encloses it. Quotas that are directly within the root's are left out.
+  using Outers = std::map<uint32_t, uint32_t>;
+  // Called after each move of a quota. The move does not change which quotas enclose `from` and `to`.
   using Moved = std::function<void(uint32_t inner, uint32_t from, uint32_t to)>;
 
   const Outers& outers() const { return outers_; }
   uint32_t outer_of(uint32_t number) const;
-  bool is_within(uint32_t inner, uint32_t outer) const;  // or the same
+  bool is_within(uint32_t inner, uint32_t outer) const;  // Also true if both are the same quota.
 
-  // The news of two renames may come in the wrong order, and form a ring. Then `inner` lies in no quota, until a later
-  // call opens the ring.
+  // Places `inner` directly within `outer`. Two renames may be reported in the wrong order, and so form a cycle. In
+  // that case `inner` stays directly within the root's quota until a later call breaks the cycle.
   void set(uint32_t inner, uint32_t outer, const Moved& moved);
-  // What lay in these quotas then lies in the next one around them. Returns that for each of them that has one.
+  // Removes these quotas. The quotas within them move to the nearest enclosing quota that remains. Returns that
+  // enclosing quota for each removed one, unless it is the root's.
   Outers remove(const std::set<uint32_t>& numbers, const Moved& moved);
 
  private:

@@ -1,15 +1,16 @@
 #pragma once
 
 #include <deque>
-#include <mutex>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/wire/quota.h"
 
 namespace voldfs::store {
 
-// The directories at home here that have got another parent, for the bricks that may have missed it. In memory only.
-// Any thread.
+// Remembers the latest renames that have moved a directory to another parent, for the directories whose home is this
+// brick. The other bricks poll the list, because a brick that has missed a rename would count its copy of the directory
+// for the wrong quota. The list is kept only in memory. Any thread may use this class.
 class RecentRenames {
  public:
   void note(const wire::QuotaRename& rename);
@@ -18,9 +19,9 @@ class RecentRenames {
 
  private:
   const Id stream_ = Id::random();
-  mutable std::mutex mutex_;               // guards all below
-  std::deque<wire::QuotaRename> renames_;  // the newest last
-  uint64_t sequence_ = 0;
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::deque<wire::QuotaRename> renames_ GUARDED_BY(mutex_);  // The newest rename is last.
+  uint64_t sequence_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::store
