@@ -31,7 +31,8 @@ Result<void> compare_trees(RestoreJob& job, Result<ChangedTrees> trees) {
   return find_rewritten_files(job);
 }
 
-// A file loses all of its names while it is rewritten, but the changes of the volume need only have one of them.
+// All names of a file are unlinked while it is rewritten, but changes_of_volume() may find only one of them. If such a
+// file has further hard links, this lists the whole volume instead.
 Result<void> compare_volume(RestoreJob& job) {
   if (auto compared = compare_trees(job, changes_of_volume(job.pair, job.steps)); !compared) return compared;
   const auto lacks_names = [&](const auto& file) {
@@ -42,7 +43,8 @@ Result<void> compare_volume(RestoreJob& job) {
   return compare_trees(job, changes_of_path(job.pair, root, job.steps));
 }
 
-// To give a rewritten file its names back would place it on its brick anew. So it is replaced by a copy.
+// Relinking a rewritten file would place it on its brick again, which is wrong if that brick is being removed. Such a
+// file is replaced by a copy instead.
 void replace_files_on_leaving_bricks(RestoreJob& job) {
   TreeMatch& match = job.match;
   std::unordered_set<Id> replaced;
@@ -65,7 +67,7 @@ void replace_files_on_leaving_bricks(RestoreJob& job) {
   add_names(match.extra, job.trees.newer, counterparts);
 }
 
-// For an inode that no brick has described, assume that all kinds of records are still to be made.
+// For an inode that no brick has described, assume that all kinds of records still have to be created.
 FilePlan::RetainedFile guess_retained_file(SubvolumeId brick, const wire::Attr& attr) {
   return {brick, {.size = attr.size, .blocks = attr.blocks, .is_changed = 1, .is_renamed = 1}};
 }
@@ -73,7 +75,8 @@ FilePlan::RetainedFile guess_retained_file(SubvolumeId brick, const wire::Attr& 
 Result<void> ask_for_removed_files(RestoreJob& job, SubvolumeId brick, std::span<const Id> ids) {
   const auto reply = job.send_step(
       brick, {.step = wire::SnapshotStep::kFindRemoved, .snapshot = job.pair.older.snapshot().number}, as_bytes(ids));
-  if (!reply && reply.error().code == EINVAL) {  // release 0.4.0
+  // A brick of release 0.4.0 does not know this step.
+  if (!reply && reply.error().code == EINVAL) {
     for (const Id& id : ids)
       job.files.retained.try_emplace(id, guess_retained_file(brick, job.trees.older.at(id).attr));
     return {};
@@ -88,7 +91,8 @@ Result<void> ask_for_removed_files(RestoreJob& job, SubvolumeId brick, std::span
 Explained<void> find_retained_files(RestoreJob& job) {
   std::map<SubvolumeId, std::vector<Id>> to_ask;
   for (const Id& id : job.files_without_counterpart()) {
-    if (const SnapshotObject* live = job.trees.newer.find(id)) {  // the restore itself removes it first
+    // The file still exists, and the restore itself will remove it before undeleting it.
+    if (const SnapshotObject* live = job.trees.newer.find(id)) {
       if (!job.trees.newer.has_other_names(id) && !job.is_leaving(live->brick))
         job.files.retained.emplace(id, guess_retained_file(live->brick, live->attr));
     } else {
@@ -106,8 +110,9 @@ Explained<void> find_retained_files(RestoreJob& job) {
   return {};
 }
 
-// `last` has the file as it was on its new brick. An equal size and mtime count as equal data, since the result is only
-// an estimate of the space.
+// Returns an upper bound on the data that differs in a file that a rebalance has moved. The snapshot `last` contains
+// the file as it was on its new brick. Files with the same size and mtime are assumed to be equal, because the result
+// is used only to estimate disk space.
 Result<uint64_t> bytes_changed_across_move(const RestoreJob& job, const SnapshotObject& file,
                                            const FilePlan::RetainedFile& removed, const SnapshotReader& last) {
   const auto found = stat_by_id(last, file.id(), {removed.brick});
@@ -126,8 +131,8 @@ Result<uint64_t> bytes_changed_across_move(const RestoreJob& job, const Snapshot
   return bytes;
 }
 
-// No brick knows how a removed file differs from what another brick had of it before a rebalance. So it is compared by
-// way of the last snapshot that has it.
+// No brick knows how a deleted file differs from the version that another brick stored before a rebalance. The
+// difference is therefore computed through the last snapshot that contains the file.
 Explained<void> compare_moved_files(RestoreJob& job) {
   const auto has_moved = [&](const auto& file) {
     return file.second.inode.layer != 0 && file.second.brick != job.trees.older.at(file.first).brick;
@@ -151,7 +156,6 @@ Explained<void> compare_moved_files(RestoreJob& job) {
 
 }  // namespace
 
-// A rebalance may have moved the file before its removal.
 std::vector<SubvolumeId> bricks_for_undelete(const RestoreJob& job, const Id& file) {
   std::set<SubvolumeId> bricks;
   if (const auto changed = job.pair.changed.find(file); changed != job.pair.changed.end())

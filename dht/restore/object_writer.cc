@@ -14,13 +14,15 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr size_t kHoleBytes = 4096;  // the smallest hole that is made
-// Before it writes more than this to a file, a restore looks at the free space of the brick.
+// The size of the smallest hole that a restore punches.
+constexpr size_t kHoleBytes = 4096;
+// A restore checks the free space of the brick before it writes more than this amount to one file.
 constexpr uint64_t kSmallCopyBytes = uint64_t{256} << 10;
-constexpr int kCopyPlacesMax = 256;  // that are tried, each on a brick at random
+// How many times create_copy() tries to place a file. Each try picks a brick at random.
+constexpr int kCopyPlacesMax = 256;
 
-// Makes the data of an open file that of a file in the older snapshot. It writes only what differs, because bricks keep
-// what is overwritten.
+// Overwrites an open file with the data of a file in the older snapshot. It writes only the blocks that differ, because
+// the brick has to save all overwritten data for the newest snapshot.
 class DataWriter {
  public:
   DataWriter(const RestoreJob& job, const SnapshotObject& source, Entry live, OpenFilePtr file)
@@ -33,7 +35,7 @@ class DataWriter {
     const auto ranges = job_.pair.changed_ranges(source_, live_.node->id(), live_.node->location().brick,
                                                  std::min(size, live_.attr.size), /*is_live=*/true);
     if (!ranges) return fail(ranges.error());
-    // It grows last, since an append makes the brick keep nothing.
+    // Shrink the file first, but extend it last, because the brick saves nothing for an append.
     if (live_.attr.size > size)
       if (auto cut = set_size(); !cut) return cut;
     if (auto freed = free_if_copied_on_write(*ranges); !freed) return freed;
@@ -54,8 +56,9 @@ class DataWriter {
     return job_.volume.setattr(live_.node, file_, source_.attr, wire::kSetSize, kAsRoot).map([](const Entry&) {});
   }
 
-  // btrfs writes beside the old data, and frees an extent only when none of it is in use. So on a disk that is nearly
-  // full, all that is to be overwritten is punched out first. Only btrfs reports no number of inodes.
+  // btrfs writes new data beside the old, and frees an extent only when no part of it is in use. On a disk that is
+  // nearly full, this function therefore first punches out all ranges that will be overwritten. It recognizes btrfs as
+  // the only file system that reports no inode count.
   Result<void> free_if_copied_on_write(std::vector<wire::Range> ranges) {
     const uint64_t common = std::min(source_.attr.size, live_.attr.size);
     std::erase_if(ranges, [&](const wire::Range& range) { return range.offset >= common; });
@@ -91,7 +94,7 @@ class DataWriter {
     return next_live_data(offset).map([&](uint64_t live) { return std::min(*wanted, live); });
   }
 
-  // A snapshot does not tell where each hole began. So in a file that had any, blocks of zeros are taken for holes.
+  // A snapshot does not record where each hole started. If the file was sparse, every block of zeros becomes a hole.
   Action action_for(uint64_t offset, std::span<const std::byte> wanted, const std::byte* live) const {
     static constexpr std::array<std::byte, kHoleBytes> kZeros{};
     const bool differs = std::memcmp(wanted.data(), live, wanted.size()) != 0;
@@ -142,7 +145,7 @@ class DataWriter {
     if (!data) return fail(data.error());
     if (*data >= end) return {};
     has_changed_ = true;
-    // The last block is freed only as a whole.
+    // The last block of the file is freed only if the hole covers all of it.
     if (end >= std::min(source_.attr.size, live_.attr.size)) end = (end + kHoleBytes - 1) / kHoleBytes * kHoleBytes;
     const auto punched =
         job_.volume.fallocate(file_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, end - offset, kAsRoot);
@@ -152,12 +155,13 @@ class DataWriter {
 
   const RestoreJob& job_;
   const SnapshotObject& source_;
-  const Entry live_;  // as it was before
+  // The live file with the attributes that it had before the first write.
+  const Entry live_;
   const OpenFilePtr file_;
   bool has_changed_ = false;
 };
 
-// True: some have changed.
+// Gives `node` the extended attributes of `object`. Returns true if it has changed any.
 Result<bool> write_xattrs(const RestoreJob& job, const SnapshotObject& object, const NodePtr& node) {
   const auto wanted = job.pair.older.xattrs(object, kAsRoot);
   if (!wanted) return fail(wanted.error());
@@ -178,9 +182,10 @@ Result<bool> write_xattrs(const RestoreJob& job, const SnapshotObject& object, c
   return has_changed;
 }
 
-// In this order, because a new owner clears capabilities and set-id bits, and an ACL changes the mode. It sets only
-// what differs, because the brick records the state before a change. `is_stale`: the mode and the times may differ from
-// those in `live`.
+// Sets the owner, the extended attributes, and then the mode and timestamps. The order matters, because changing the
+// owner clears capabilities and set-id bits, and setting an ACL changes the mode. Only what differs is set, because the
+// brick saves the old state before every change. If `is_stale` is true, the mode and the timestamps in `live` may be
+// out of date, so they are always set.
 Result<void> write_attributes(const RestoreJob& job, const SnapshotObject& object, const Entry& live, bool is_stale) {
   const auto set = [&](uint32_t valid) {
     return job.volume.setattr(live.node, nullptr, object.attr, valid, kAsRoot).map([](const Entry&) {});
@@ -196,7 +201,8 @@ Result<void> write_attributes(const RestoreJob& job, const SnapshotObject& objec
   return has.atime != wanted.atime || has.atime_ns != wanted.atime_ns ? set(wire::kSetAtime) : Result<void>();
 }
 
-// Opens the removed file itself. ENOENT: no brick keeps it, or it is still in use.
+// Opens the retained inode of a deleted file, which has no name yet. Fails with ENOENT if no brick retains the inode,
+// or if the file is still in use.
 Result<Created> undelete_file(const RestoreJob& job, const SnapshotObject& file) {
   Components& parts = job.volume.components();
   const wire::SnapshotControlBody body{
@@ -223,7 +229,7 @@ Result<void> trim_records(const RestoreJob& job, const SnapshotObject& file, Sub
   const auto reply = job.send_step(
       brick, {.step = wire::SnapshotStep::kTrim, .snapshot = job.pair.newer.snapshot().number, .file = file.id()},
       data);
-  // After a failover the set's primary may run release 0.4.0.
+  // Ignore EINVAL. After a failover, the primary may run release 0.4.0, which does not know this step.
   return reply || reply.error().code == EINVAL ? Result<void>() : fail(reply.error());
 }
 
@@ -248,7 +254,8 @@ Result<Created> create_copy(const RestoreJob& job, const SnapshotObject& file, c
   return fail(ENOSPC);
 }
 
-// The file gets its name last. After an interruption a copy vanishes, and a revived file is kept as before.
+// The file gets its name last. If the restore is interrupted before that, a copy disappears, and an undeleted file
+// becomes a retained inode again.
 Result<Entry> recreate_file(const RestoreJob& job, const SnapshotObject& file, const NodePtr& dir,
                             const std::string& name) {
   auto made = undelete_file(job, file);

@@ -44,7 +44,8 @@ bool PartialTree::has_ambiguous_id(const PartialTree& other) const {
 
 std::vector<TreeName> PartialTree::top_down() const {
   std::vector<TreeName> order;
-  std::unordered_set<Id> directories;  // a damaged volume may have a ring
+  // Each directory is visited only once, because a damaged volume may contain a cycle.
+  std::unordered_set<Id> directories;
   const auto add_names_in = [&](const Id& dir) {
     for (auto each = names_.lower_bound({dir, {}}); each != names_.end() && each->first.dir == dir; ++each)
       if (!at(each->second).is_directory() || directories.insert(each->second).second) order.push_back(each->first);

@@ -9,7 +9,8 @@ struct ObjectsOfName {
   MaybeObject older{}, newer{};
 };
 
-// Adds what is in the two directories to the trees, and returns their subdirectories.
+// Adds the entries of the two directories to the trees, except for files that are certainly unchanged. Returns the
+// subdirectories.
 Result<std::map<std::string, ObjectsOfName>> add_children(const SnapshotPair& pair, const ObjectsOfName& dirs,
                                                           ChangedTrees& trees, ProgressCounter& steps) {
   std::map<std::string, ObjectsOfName> children;

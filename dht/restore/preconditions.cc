@@ -12,7 +12,7 @@
 namespace voldfs::dht {
 namespace {
 
-// Mounts tell a brick of a close a little late.
+// Mounts report a close to the brick with a short delay, so the check for writers is repeated.
 constexpr int kWriterChecksMax = 10;
 constexpr std::chrono::milliseconds kWriterPause{100};
 
@@ -29,7 +29,8 @@ Explained<std::unordered_set<Id>> open_for_writing(const RestoreJob& job, const 
   return open;
 }
 
-// The live objects whose data, attributes, names or entries change. None stands for the directory above the path.
+// Returns the live objects whose data, attributes, names or entries will change. The null id represents the parent
+// directory of the restored path.
 std::unordered_set<Id> objects_to_change(const RestoreJob& job) {
   const TreeMatch& match = job.match;
   std::unordered_set<Id> ids;
@@ -47,13 +48,14 @@ std::unordered_set<Id> objects_to_change(const RestoreJob& job) {
   return ids;
 }
 
-// Snapshots do not keep these flags, so it asks the live volume. One thread.
+// Finds out whether objects are immutable or append-only. Snapshots do not store these flags, so the probe asks the
+// live volume. Only one thread may use an instance.
 class ProtectionProbe {
  public:
   explicit ProtectionProbe(const RestoreJob& job) : job_(job) {}
 
   Result<bool> is_protected(const Id& id) {
-    // The directory above the path keeps its attributes, so it may be append-only if it loses no name.
+    // The attributes of the parent directory are not restored, so it may be append-only unless it loses an entry.
     if (id.is_none()) return has_flags(id, loses_top_name() ? kProtectingFlags : FS_IMMUTABLE_FL);
     const SnapshotObject* inside = job_.trees.newer.find(id);
     const SnapshotObject& object = inside ? *inside : job_.trees.outside.at(id);
@@ -93,7 +95,8 @@ std::string is_or_are(size_t count) { return count == 1 ? "is" : fmt::format("an
 
 Explained<void> check_no_writers(const RestoreJob& job) {
   std::unordered_set<Id> to_change;
-  for (const auto& [id, kept] : job.files.retained) to_change.insert(id);  // a removed file may still be open
+  // A deleted file may still be open.
+  for (const auto& [id, kept] : job.files.retained) to_change.insert(id);
   for (const Id& id : job.match.modified) to_change.insert(job.match.counterparts.at(id));
   for (const TreeName& name : job.match.extra) to_change.insert(job.trees.newer.at(name).id());
   auto open = open_for_writing(job, to_change);

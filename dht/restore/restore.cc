@@ -14,8 +14,9 @@ namespace {
 
 constexpr size_t kPreviewPathsMax = 3;
 
-// Any failure is met again by the snapshot, which explains it. A brick of 0.4.0 does not know the step, and applies
-// its quotas to each change.
+// Tells the bricks that this session is a restore, which exempts it from quota limits. Errors are ignored, because
+// taking the undo snapshot runs into the same problem and reports it. A brick of release 0.4.0 does not know this step,
+// and enforces its quotas for each change.
 void announce_restore(Volume& volume, const Snapshot& source) {
   Components& parts = volume.components();
   const auto make = [&](SubvolumeId) {
@@ -49,7 +50,8 @@ Explained<SnapshotPair> latest_changes(const RestoreJob& job) {
   return SnapshotPair::open(job.volume, before, job.pair.newer.snapshot());
 }
 
-// Decides whether the undo snapshot stays.
+// Checks that the restore fits on the bricks. If it fits only without the undo snapshot, this decides not to keep that
+// snapshot.
 Explained<void> check_space_and_choose_undo(RestoreJob& job, bool wants_undo) {
   auto space = wants_undo ? check_restore_space(job, nullptr) : SpaceCheckResult();
   if (!space) return explain(space.error());
@@ -73,7 +75,7 @@ bool is_covered_by(const RestorePreview& now, const RestorePreview& agreed) {
           (now.keeps_undo || !agreed.keeps_undo));
 }
 
-// Plans the restore, and makes every check. It changes nothing.
+// Plans the restore and runs all checks, without changing the volume.
 Explained<void> plan_and_check(RestoreJob& job, const RestoredPath& path, const RestoreOptions& options) {
   const auto found = path.resolve(job.pair);
   if (!found) return explain(found.error());

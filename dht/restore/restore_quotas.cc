@@ -1,4 +1,4 @@
-// What a restore means for quotas (docs/design/quotas.md).
+// Checks a restore against the quotas, and finds the quotas that it removes or must set again (docs/design/quotas.md).
 
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -15,7 +15,8 @@ namespace {
 
 using wire::QuotaUsage;
 
-// The live directories whose quotas count something, the outermost first. None stands for all quotas above the path.
+// The live directories whose quotas apply to an object, starting with the outermost. The null id represents all quotas
+// above the restored path.
 using QuotaChain = std::vector<Id>;
 
 QuotaUsage quota_usage_of(const SnapshotObject& object, bool counts_holes) {
@@ -26,13 +27,13 @@ QuotaUsage quota_usage_of(const SnapshotObject& object, bool counts_holes) {
   return QuotaUsage::of_file(size - holes / kHoleUnit * kHoleUnit);
 }
 
-// Returns the files that only get another hard link, and that all quotas above the path count already.
+// Returns the files that only gain another hard link, and that all quotas above the path already count.
 Result<std::unordered_set<Id>> files_already_counted(const RestoreJob& job, const QuotaTable& table) {
   if (job.trees.outside.empty()) return {};
   std::unordered_set<Id> limited, counted;
   for (const Quota& quota : table.limits) limited.insert(quota.directory);
   std::unordered_map<Id, Id> parents;
-  // Goes up from `dir`, and returns the first directory that `is_wanted`, or else the root.
+  // Walks up from `dir`, and returns the first directory for which `is_wanted` is true, or else the root.
   const auto climb = [&](Id dir, const auto& is_wanted) -> Result<Id> {
     for (size_t depth = 0; dir != kRootId && !is_wanted(dir); dir = parents.at(dir)) {
       if (depth++ > parents.size()) return fail(ELOOP);
@@ -53,7 +54,8 @@ Result<std::unordered_set<Id>> files_already_counted(const RestoreJob& job, cons
   return counted;
 }
 
-// By how much the usage of each quota grows. What both trees lack is the same in both, and so cancels out. One thread.
+// Computes how much the usage of each quota will grow. Objects that are in neither tree are unchanged, so they do not
+// affect the result. Only one thread may use an instance.
 class QuotaGrowth {
  public:
   QuotaGrowth(const RestoreJob& job, const QuotaTable& table, std::unordered_set<Id> already_counted)
@@ -63,7 +65,8 @@ class QuotaGrowth {
 
   std::unordered_map<Id, QuotaUsage> find() && {
     const auto before = count(job_.trees.newer, /*is_older=*/false), after = count(job_.trees.older, /*is_older=*/true);
-    // The changes of a volume do not list what a directory takes along. It crosses a border as it would with mv(1).
+    // The trees for a whole volume do not include the contents of a moved directory, so the growth of a quota that the
+    // directory leaves is unknown and is not checked. The directory crosses the boundary as it would with mv(1).
     for (const auto& [id, counterpart] : job_.match.counterparts) {
       if (!job_.trees.is_whole_volume() || !after.contains(id)) continue;
       const QuotaChain &from = before.at(counterpart), &to = after.at(id);
@@ -74,7 +77,8 @@ class QuotaGrowth {
   }
 
  private:
-  // Returns the chain of each directory.
+  // Adds the usage of the older tree to growth_, or subtracts that of the newer tree. Returns the quota chain of each
+  // directory.
   std::unordered_map<Id, QuotaChain> count(const PartialTree& tree, bool is_older) {
     std::unordered_map<Id, QuotaChain> chains{{Id{}, {Id{}}}};
     std::unordered_set<Id> counted;
@@ -100,7 +104,8 @@ class QuotaGrowth {
 
   const RestoreJob& job_;
   const bool counts_holes_;
-  const std::unordered_set<Id> already_counted_;  // see files_already_counted()
+  // The result of files_already_counted().
+  const std::unordered_set<Id> already_counted_;
   std::unordered_set<Id> limited_;
   std::unordered_map<Id, QuotaUsage> growth_;
 };
@@ -116,7 +121,8 @@ Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const
   const auto space = reply ? reply->body<wire::QuotaSpace>() : fail(reply.error());
   if (!space) return job.brick_error(home, space.error());
 
-  // Within the path, each quota is checked by itself, because one around it may gain space elsewhere.
+  // A quota within the path is checked only against its own limit, because the restore may free space elsewhere in an
+  // enclosing quota.
   const auto excess = [&](int64_t more, uint64_t limit, uint64_t used, uint64_t available) -> uint64_t {
     if (!quota.is_none()) available = limit == 0 ? UINT64_MAX : limit - std::min(limit, used);
     return more > 0 && static_cast<uint64_t>(more) > available ? more - available : 0;
@@ -131,14 +137,15 @@ Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const
                          : fmt::format("{} files and directories", excess_objects)));
 }
 
-// The earlier run has passed the check, and this one must finish its work. The check could refuse that: the usage may
-// have been above the limit before, or a directory may have brought in more than the limit allows.
+// The interrupted restore has passed the quota check, and this one must finish its work. A second check could refuse
+// that, because the usage may have been above the limit from the start, or a moved directory may have brought in more
+// than the limit allows.
 bool follows_interrupted_restore(const RestoreJob& job) {
   return std::ranges::any_of(job.match.extra,
                              [](const TreeName& name) { return name.name.starts_with(kTemporaryPrefix); });
 }
 
-// The limits that its brick has recorded with the directory's state.
+// Returns the quota limits that the brick has saved with the directory's attributes, if there are any.
 Result<std::optional<Quota>> recorded_quota(const SnapshotReader& reader, const SnapshotObject& dir) {
   if (dir.attr.flags & wire::kAttrNoXattrs) return std::nullopt;
   const auto reply = reader.ask(dir.brick, {.query = wire::SnapshotQuery::kStat, .object = dir.ref}, {}, kAsRoot);

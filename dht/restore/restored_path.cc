@@ -11,7 +11,8 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr int kFollowedLinksMax = 40;  // as in Linux
+// Linux has the same limit.
+constexpr int kFollowedLinksMax = 40;
 
 std::deque<std::string> names_in_path(const std::string& path) {
   std::deque<std::string> names;
@@ -31,7 +32,8 @@ class PathWalk {
     if (!root) return explain(pair_.describe(root.error()));
     auto advanced = enter({.newer = *root});
     while (advanced) {
-      if (rest_.names.empty()) {  // a link has led to a directory that is on the way
+      // The path has ended at a directory that was already entered, so step back and look it up as the last component.
+      if (rest_.names.empty()) {
         if (ancestors_.size() == 1) return std::nullopt;
         rest_.names.push_back(ancestors_.back().name);
         ancestors_.pop_back();
@@ -72,8 +74,8 @@ class PathWalk {
                                pair_.older.snapshot().name, path));
   }
 
-  // As in .snaps, a directory that has been renamed is still itself, and a new one stands for the one that had its
-  // name.
+  // Descends into a directory. As in .snaps, it is paired with the older directory that has the same id, even after a
+  // rename. If there is none, it is paired with the directory that had its name.
   Explained<void> enter(const ComparedPath& step) {
     if (!step.older && !step.newer) return path_not_found(step.path);
     if (!step.newer || !step.newer->is_directory())
@@ -120,7 +122,8 @@ class PathWalk {
 
   const SnapshotPair& pair_;
   RestoredPath rest_;
-  std::vector<Directory> ancestors_;  // from the root
+  // The directories that have been entered, starting with the root.
+  std::vector<Directory> ancestors_;
   int links_ = 0;
 };
 

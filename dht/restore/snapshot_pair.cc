@@ -13,7 +13,8 @@
 namespace voldfs::dht {
 namespace {
 
-// `take` gets each page that is not empty, and moves the body or the name on to the next.
+// Repeats a query until all pages have been read. `take` receives each page that is not empty, and must advance `body`
+// or `name` to the next page.
 Result<void> read_change_pages(const SnapshotPair& pair, SubvolumeId brick, wire::SnapshotReadBody& body,
                                const std::string& name,
                                const std::function<Result<void>(std::span<const std::byte>)>& take) {
@@ -39,7 +40,7 @@ Result<void> add_changed_ids(SnapshotPair& pair, SubvolumeId brick) {
   });
 }
 
-// The id that each name leads to. It is none if the brick cannot tell.
+// Returns the id that each entry of `dir` refers to. The id is null if the brick cannot determine it.
 Result<std::map<std::string, Id>> ids_in(const SnapshotReader& reader, const SnapshotObject& dir,
                                          ProgressCounter& steps) {
   std::map<std::string, Id> ids;
@@ -54,7 +55,7 @@ Result<std::map<std::string, Id>> ids_in(const SnapshotReader& reader, const Sna
   return ids;
 }
 
-// Leaves out only the names that lead to the same unchanged object in both snapshots.
+// Returns all names in the two directories, except for those that refer to the same unchanged object in both.
 Result<std::vector<std::string>> compare_listings(const SnapshotPair& pair, const SnapshotObject& before,
                                                   const SnapshotObject& after, ProgressCounter& steps) {
   auto all = ids_in(pair.older, before, steps);
@@ -108,7 +109,8 @@ std::string SnapshotPair::describe(Error error) const {
                      cause);
 }
 
-// A brick that was added gets names of an older directory only by a new layout, and may have no records of them.
+// A newly added brick may have no records of the names that it has received. It can receive names of an existing
+// directory only through a new layout, so a directory whose layout epoch has changed is listed in full.
 Result<std::vector<std::string>> SnapshotPair::changed_names(const SnapshotObject& before, const SnapshotObject& after,
                                                              ProgressCounter& steps) const {
   if (before.record.epoch != after.record.epoch) return compare_listings(*this, before, after, steps);

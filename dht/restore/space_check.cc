@@ -1,4 +1,4 @@
-// Compares what a restore needs with what the bricks' file systems have.
+// Compares the estimated space requirements of a restore with the free space on the bricks' file systems.
 
 #include <fmt/format.h>
 
@@ -14,12 +14,14 @@ namespace {
 using TrimRequests = std::unordered_map<Id, wire::TrimRequest>;
 
 constexpr int64_t kMibBytes = int64_t{1} << 20;
-// A brick refuses a user's change that needs a record with less than this (brick/server/ops/keeping_rules.cc).
+// With less free space than this, a brick refuses any change by a user that requires a record
+// (brick/server/ops/keeping_rules.cc).
 constexpr DiskSpace kRecordFloor{kMibBytes, 64};
-constexpr DiskSpace kOneStepSpace{4 * kDiskBlockBytes, 4};  // that is freed again
+// The temporary space that a single step of the restore uses.
+constexpr DiskSpace kOneStepSpace{4 * kDiskBlockBytes, 4};
 constexpr int64_t kFirstFolders = 16;
 
-// A file system, which bricks may share.
+// One file system, and what the restore consumes on it. Several bricks may share a file system.
 struct RestoreDisk {
   SubvolumeId brick = 0;
   wire::StatfsReply stats{};
@@ -36,7 +38,8 @@ struct RestoreDisk {
     needs.movable.insert(needs.movable.end(), more.movable.begin(), more.movable.end());
   }
 
-  // Data stops at brick.min-free, and records at half of it. The result is negative if the disk is below that floor.
+  // Returns the free space above the level at which the brick refuses to write. That floor is brick.min-free for data,
+  // and half of it for records. The result is negative if the disk is already below the floor.
   DiskSpace above_floor(bool for_data) const {
     const uint64_t percent = stats.reserve_blocks / std::max<uint64_t>(stats.blocks / 100, 1);
     const auto reserved_bytes = static_cast<int64_t>(stats.reserve_blocks * stats.block_size);
@@ -53,8 +56,9 @@ struct RestoreDisk {
     const DiskSpace above = above_floor(needs.has_data);
     return {std::max<int64_t>(above.bytes, 0), std::max<int64_t>(above.inodes, 0)};
   }
-  // Hashing decides which of several bricks gets a name, a stub or a directory's copy, and the estimate has only the
-  // mean of that. This adds about three standard deviations, and the folders that a brick may get for the first time.
+  // Hashing decides which brick gets a name, a stub or a copy of a directory, and the estimate contains only the mean.
+  // The margin adds about three standard deviations, plus the folders that a brick may have to create for the first
+  // time.
   DiskSpace margin() const {
     if (!is_one_of_several || needs.space.inodes <= 0) return {};
     return kInodeSpace * (kFirstFolders + 3 * std::lround(std::sqrt(needs.space.inodes)));
@@ -76,14 +80,15 @@ Explained<std::map<Id, RestoreDisk>> group_by_disk(const RestoreJob& job, SpaceE
   return disks;
 }
 
-// Trims if the restore would otherwise take more than half of what is left.
+// If the restore would consume more than half of the available space or inodes, this adds requests to trim the records
+// of undeleted files, and reduces the estimate accordingly.
 void trim_if_short(const RestoreJob& job, RestoreDisk& disk, int64_t copied_bytes, TrimRequests& requests) {
   const DiskSpace available = disk.available();
   if (disk.needed().bytes + copied_bytes <= available.bytes / 2 && disk.needed().inodes <= available.inodes / 2) return;
   for (const Id& id : disk.needs.trimmable) requests[id].layer = job.files.retained.at(id).inode.layer;
   disk.needs.space = disk.needs.space - disk.needs.trimmed;
 
-  // A handle that moves trades an inode for a block.
+  // Moving a file handle into the record of its name saves an inode, but costs a block.
   const DiskSpace needed = disk.needed();
   const int64_t affordable = (available.bytes - needed.bytes - copied_bytes) / 2 / kDiskBlockBytes;
   const int64_t wanted =
@@ -98,7 +103,8 @@ tl::unexpected<std::string> too_few_bytes(const std::string& where, int64_t need
                              (needed + kMibBytes - 1) / kMibBytes, where, available / kMibBytes));
 }
 
-// A disk below its floor has to get above it before anything is written, even if the restore frees more than it takes.
+// A disk that is below its floor must get above it before anything can be written, even if the restore frees more than
+// it consumes.
 Explained<void> check_disk(const RestoreJob& job, const RestoreDisk& disk) {
   const BrickSpaceEstimate& needs = disk.needs;
   const DiskSpace available = disk.available();
@@ -111,7 +117,7 @@ Explained<void> check_disk(const RestoreJob& job, const RestoreDisk& disk) {
   return {};
 }
 
-// Gives each copy, the largest first, to the disk with the most space.
+// Checks that the copied files fit, by assigning each one, largest first, to the disk with the most free space.
 Explained<void> check_copies(const std::map<Id, RestoreDisk>& disks, std::vector<int64_t> copies) {
   std::vector<int64_t> spare;
   int64_t all_spare = 0, all_copied = 0;

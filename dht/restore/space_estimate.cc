@@ -10,16 +10,18 @@ namespace {
 
 using Ranges = std::vector<wire::Range>;
 
-// A directory, or the record of an inode's state, which is too long to lie within a symbolic link's inode.
+// The cost of a directory, or of the record of an inode's state. That record is a symbolic link whose target is too
+// long to be stored in the inode.
 constexpr DiskSpace kInodeAndBlockSpace = {kInodeSpace.bytes + kDiskBlockBytes, 1};
 constexpr DiskSpace kEntrySpace{128, 0};
 constexpr SubvolumeId kUnknownBrick = 0;
-// After this many bytes in a row, a brick copies old data ahead of the writer, up to the end of the span.
+// After kSequentialBytes of sequential writes, a brick saves old data ahead of the writer, up to the next multiple of
+// kCopiedAheadBytes.
 constexpr uint64_t kSequentialBytes = 8 * kSnapshotChunkBytes, kCopiedAheadBytes = 64 * kSnapshotChunkBytes;
 
 uint64_t rounded_up(uint64_t bytes, uint64_t unit) { return (bytes + unit - 1) / unit * unit; }
 
-// How much of `range` lies outside of `others`, which ascend.
+// Returns the number of bytes of `range` that are not covered by `others`, which must be in ascending order.
 uint64_t bytes_outside(wire::Range range, const Ranges& others) {
   const auto end_of = [](const wire::Range& each) { return each.offset + each.size; };
   uint64_t bytes = range.size;
@@ -52,7 +54,8 @@ class SpaceEstimator {
   }
 
  private:
-  // Whether the layer that takes the restore's records has some of this id already.
+  // Returns true if the layer that will receive the restore's records already has records for this id. A layer is the
+  // folder in which a brick stores the records of one snapshot.
   bool is_recorded(const Id& id) const { return recent_ != nullptr && recent_->changed.contains(id); }
 
   void add_bucket(SubvolumeId brick, const Id& id) {
@@ -60,15 +63,15 @@ class SpaceEstimator {
       needs_.bricks[brick].space += kInodeAndBlockSpace;
   }
 
-  // The first change of a file records its state.
+  // The first change to a file creates a record of its state.
   void add_state(const SnapshotObject& file) {
     if (is_recorded(file.id()) || !states_.insert(file.id()).second) return;
     add_bucket(file.brick, file.id());
     needs_.bricks[file.brick].space += kInodeAndBlockSpace;
   }
 
-  // Inodes of ext4's default size have too little space for the attributes of a directory or a stub, which then take a
-  // block. The directories of the snapshot show whether that is so.
+  // With the default inode size of ext4, the extended attributes of a directory or a stub do not fit into the inode,
+  // and take an extra block. The block counts of the snapshot's directories show whether that is the case.
   DiskSpace attribute_space() const {
     bool has_directory = false;
     for (const TreeName& name : older_.top_down()) {
@@ -79,7 +82,7 @@ class SpaceEstimator {
     return {has_directory ? kDiskBlockBytes : 0, 0};
   }
 
-  // Each copy of it records its state, and gets a folder for the records of names.
+  // Each brick with a copy of the directory records its state, and creates a folder for the records of its names.
   void add_changed_directory(const Id& id) {
     const Id& live = id.is_none() ? job_.trees.parent_dir : id;
     if (!directories_.insert(live).second || is_recorded(live)) return;
@@ -91,7 +94,8 @@ class SpaceEstimator {
     }
   }
 
-  // The brick that a name of the live tree hashes to. It is unknown if the restore has not read the name's directory.
+  // Returns the brick that a name of the live tree hashes to. The result is empty if the restore has not read the
+  // name's directory.
   std::optional<SubvolumeId> authority_of(const TreeName& name) const {
     const SnapshotObject* dir = newer_.find(name.dir);
     const Layout* layout = dir != nullptr ? map_->layout(dir->record.epoch) : nullptr;
@@ -106,7 +110,8 @@ class SpaceEstimator {
     if (!survives && is_recorded(object.id())) {
       const auto earlier = stat_by_id(recent_->older, object.id(), {object.brick});
       if (!earlier) return fail(earlier.error());
-      if (!*earlier) {  // no snapshot has it, so it is freed
+      // No snapshot contains the object, so removing it frees its space.
+      if (!*earlier) {
         if (is_first_name) needs.space += {-static_cast<int64_t>(object.attr.blocks * S_BLKSIZE), -1};
         return {};
       }
@@ -115,7 +120,8 @@ class SpaceEstimator {
     needs.space += kInodeSpace;
     if (const auto authority = authority_of(name); authority && *authority != object.brick && !object.is_directory()) {
       add_bucket(*authority, object.id());
-      needs_.bricks[*authority].space += kInodeSpace;  // the record of its stub
+      // The authority of the name creates a record of the stub.
+      needs_.bricks[*authority].space += kInodeSpace;
     }
     if (object.is_directory()) {
       add_changed_directory(object.id());
@@ -136,7 +142,8 @@ class SpaceEstimator {
     if (counterpart.type != wire::ObjectType::kFile) return {};
     const auto rewritten = job_.files.rewritten.find(object.id());
     if (rewritten == job_.files.rewritten.end()) return add_data(object, counterpart, 0);
-    needs.space += kInodeSpace;  // its handle, since it leaves its names for a while
+    // The brick records the file's handle, because the file is unlinked while it is rewritten.
+    needs.space += kInodeSpace;
     for (const TreeName& name : newer_.names_of(counterpart.id())) {
       add_changed_directory(name.dir);
       needs.space += kInodeSpace;
@@ -154,7 +161,8 @@ class SpaceEstimator {
     const auto& [brick, inode, differing] = retained->second;
     BrickSpaceEstimate& needs = needs_.bricks[brick];
     const bool is_in_newest_layer = recent_ != nullptr && inode.layer >= recent_->older.snapshot().number;
-    DiskSpace of_link;  // the state and the handle, in the newest layer
+    // Linking the file creates records of its state and of its handle in the newest layer.
+    DiskSpace of_link;
     if (!is_in_newest_layer || inode.has_state == 0) of_link += kInodeAndBlockSpace;
     if (!is_in_newest_layer) of_link += kInodeSpace;
     add_bucket(brick, file.id());
@@ -170,13 +178,13 @@ class SpaceEstimator {
     return add_data(file, live, differing);
   }
 
-  // For giving the data of `file` to `live`. At most `differing` bytes are overwritten.
+  // Adds the cost of writing the data of `file` over `live`. At most `differing` bytes are overwritten.
   Result<void> add_data(const SnapshotObject& file, const SnapshotObject& live, uint64_t differing) {
     const uint64_t common = std::min(file.attr.size, live.attr.size), allocated = live.attr.blocks * S_BLKSIZE;
     const auto changed_since = [&](const SnapshotPair& pair, const SnapshotObject& earlier, uint64_t size) {
       return pair.changed_ranges(earlier, live.id(), live.brick, size, /*is_live=*/true);
     };
-    // What has changed since the newest snapshot is not kept a second time.
+    // Data that has changed since the newest snapshot has already been saved, and is not saved again.
     const auto saved = is_recorded(live.id()) ? changed_since(*recent_, live, live.attr.size) : Ranges();
     const auto written = saved && differing != 0 ? changed_since(job_.pair, file, common) : Ranges();
     if (!saved || !written) return fail(saved ? written.error() : saved.error());
@@ -200,7 +208,7 @@ class SpaceEstimator {
     needs.has_data = needs.has_data || copied > 0 || growth > 0;
     needs.transient_bytes = std::max(needs.transient_bytes, std::min(static_cast<int64_t>(cut), -growth));
     if (copied == 0) return job_.steps.advance(0);
-    // Pieces in a row share an inode, and those after the first have two folders.
+    // Consecutive chunks share an inode. The chunks after the first one of a file also require two folders.
     const uint64_t files = rounded_up(std::min(overwritten, kSequentialBytes * written->size()), kSnapshotChunkBytes) /
                                kSnapshotChunkBytes +
                            rounded_up(copied, kCopiedAheadBytes) / kCopiedAheadBytes;
@@ -214,7 +222,7 @@ class SpaceEstimator {
     makes_files_ = true;
   }
 
-  // `entries`: how many names it gets, if it is a directory.
+  // Adds the cost of creating a missing name. For a directory, `entries` is the number of names that are created in it.
   void add_name(const TreeName& name, int64_t entries) {
     const SnapshotObject& object = older_.at(name);
     const std::optional<TreeName> place = match_.in_newer(name);
@@ -227,12 +235,14 @@ class SpaceEstimator {
       if (!object.is_directory()) {
         const SnapshotObject& live = newer_.find(counterpart->second) ? newer_.at(counterpart->second)
                                                                       : job_.trees.outside.at(counterpart->second);
-        shared_ += kInodeSpace;  // the record of a link or of a rename
+        // The brick creates a record of the link or the rename.
+        shared_ += kInodeSpace;
         add_state(live);
         holder = live.brick;
       }
     } else if (object.is_directory()) {
-      // Its home and its backup have a copy, and so has each brick with a name below it. The index has an entry.
+      // The directory gets a copy on its home, on its backup brick, and on each brick that stores one of its entries.
+      // Each copy also has an entry in the brick's directory index.
       shared_ += (kInodeAndBlockSpace + attributes_ + kInodeSpace) * std::min(targets, 2 + entries);
       makes_directories_ = true;
       return;
@@ -241,13 +251,14 @@ class SpaceEstimator {
       shared_ += {object.attr.blocks != 0 ? kDiskBlockBytes : 0, 0};
       return;
     }
-    // A file stays on its brick. Unless its name hashes to that one, the name needs a stub.
+    // A file stays on its brick. If its name hashes to another brick, that brick needs a stub.
     const auto authority = place ? authority_of(*place) : std::nullopt;
     if (!authority || holder == kUnknownBrick) ++unplaced_names_[holder];
     else if (*authority != holder) needs_.bricks[*authority].space += kInodeSpace + attributes_;
   }
 
-  // How many of the names that chance places would need a stub on this brick, which gets `part` of all new files.
+  // Returns how many of the unplaced names would need a stub if they hashed to `brick`. `part` is the fraction of all
+  // new files that this brick receives.
   int64_t names_of_files_elsewhere(SubvolumeId brick, double part) const {
     int64_t names = 0;
     for (const auto& [holder, count] : unplaced_names_) {
@@ -257,7 +268,7 @@ class SpaceEstimator {
     return names;
   }
 
-  // Hashing spreads the new names by the bricks' weights, though not quite evenly.
+  // Divides shared_ among the bricks. Hashing distributes new names by the bricks' weights, though not quite evenly.
   void distribute_by_weight() {
     constexpr double kImbalance = 1.1;
     const std::vector<Target>& targets = map_->newest_layout().targets();
@@ -271,7 +282,7 @@ class SpaceEstimator {
       const auto share_of = [&](int64_t amount) { return static_cast<int64_t>(static_cast<double>(amount) * share); };
       BrickSpaceEstimate& needs = needs_.bricks[target.ordinal];
       needs.space += {share_of(all.bytes), share_of(all.inodes)};
-      // New ids need a bucket in the layer, and those of directories one in the index.
+      // New ids need a bucket folder in the layer, and those of directories need another one in the directory index.
       needs.space += kInodeAndBlockSpace * ((makes_directories_ ? 2 : 0) + (makes_files_ ? 1 : 0));
       needs.has_data = needs.has_data || makes_files_;
       needs.makes_files = makes_files_;
@@ -287,8 +298,11 @@ class SpaceEstimator {
   const DiskSpace attributes_ = attribute_space();
 
   SpaceEstimate needs_;
-  DiskSpace shared_;                               // on bricks that are not known yet
-  std::map<SubvolumeId, int64_t> unplaced_names_;  // that may need a stub, by the brick that holds their file
+  // The space that is consumed on bricks that are not known yet.
+  DiskSpace shared_;
+  // The number of names whose authority or whose file's brick is not known yet, and that may therefore need a stub. The
+  // key is the brick that stores the file, or kUnknownBrick.
+  std::map<SubvolumeId, int64_t> unplaced_names_;
   bool makes_files_ = false, makes_directories_ = false;
   std::unordered_set<Id> directories_, states_;
   std::set<std::pair<SubvolumeId, uint8_t>> buckets_;

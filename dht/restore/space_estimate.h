@@ -6,9 +6,16 @@
 
 #include "dht/restore/restore_job.h"
 
+// Estimates the disk space and the inodes that a snapshot restore will consume on each brick (a storage directory of
+// the volume). check_restore_space() compares the estimate with what is free, so that a restore that cannot fit is
+// refused before it changes anything.
+//
+// A restore consumes more than the data that it writes. Snapshots are copy-on-write, so for each change the brick also
+// saves the previous data, attributes or directory entry in small files called "records". Even removing a file can
+// therefore take space instead of freeing it.
 namespace voldfs::dht {
 
-// An amount of disk space and of inodes. A negative one is freed.
+// An amount of disk space and a number of inodes. A negative value means that the amount is freed.
 struct DiskSpace {
   int64_t bytes = 0, inodes = 0;
 
@@ -18,29 +25,52 @@ struct DiskSpace {
   void operator+=(const DiskSpace& other) { *this = *this + other; }
 };
 
+// The block size that the estimate assumes for every file system.
 inline constexpr int64_t kDiskBlockBytes = 4096;
-// An inode with its directory entry. Only ext4 has its inodes outside of the free space.
+// The cost of one inode with its directory entry. It includes bytes because, unlike ext4, the other file systems
+// allocate inodes from the free space.
 inline constexpr DiskSpace kInodeSpace{512, 1};
 
-// What a restore takes on one brick.
+// What a restore consumes on one brick.
 struct BrickSpaceEstimate {
+  // The net amount that is consumed when the restore has finished, if nothing is trimmed (see below).
   DiskSpace space{};
-  int64_t transient_bytes = 0;  // a truncation copies what it cuts off, before it frees that
-  bool has_data = false;        // it writes or creates files, which stops earlier than records do
+  // The largest amount that is needed only temporarily. A truncation saves the data that it cuts off before it frees
+  // that data.
+  int64_t transient_bytes = 0;
+  // True if the restore writes data or creates files here. A brick refuses that below `brick.min-free`, whereas it
+  // continues to write records down to half of that limit.
+  bool has_data = false;
+  // True if the restore may create files here, which requires free inodes.
   bool makes_files = false;
 
-  std::vector<Id> trimmable{};  // revived files, by wire::SnapshotStep::kTrim
-  DiskSpace trimmed{};          // the part of `room` that this saves
-  std::vector<Id> movable{};    // those of them whose handle can move into the record of their name
+  // The undeleted files that can be trimmed. To "trim" a file (wire::SnapshotStep::kTrim) is to remove the records that
+  // its return has made redundant.
+  std::vector<Id> trimmable{};
+  // The part of `space` that is saved if all of those files are trimmed.
+  DiskSpace trimmed{};
+  // The trimmable files whose saved file handle can also be moved into the record of their name. Each such move saves
+  // an inode, but costs a block.
+  std::vector<Id> movable{};
 };
 
+// What a restore consumes on the whole volume.
 struct SpaceEstimate {
   std::map<SubvolumeId, BrickSpaceEstimate> bricks{};
-  std::vector<int64_t> copies{};  // the bytes of each file that is copied, to any brick that has the space
+  // The size in bytes of each file that must be copied from the snapshot. This data is not included in `bricks`,
+  // because a copy can be placed on any brick that has enough space.
+  std::vector<int64_t> copies{};
 };
 
-// Adds up the data and the snapshots' records (disk-format.md, "Snapshots"), with the sizes that they have on ext4.
-// `recent` is as for check_restore_space(). Blocking.
+// Adds up the data and the records that the plan in `job` will create, using the sizes that they have on ext4
+// (docs/reference/disk-format.md, "Snapshots"). New entries whose brick is not known yet are divided among the bricks
+// by weight.
+//
+// `recent` is null if the snapshot that the restore has taken of the live volume is kept. Otherwise it pairs that
+// snapshot with its predecessor, and whatever has already been saved for the predecessor is not counted again.
+//
+// The call blocks. It fails with the errors of SnapshotReader, or with ECANCELED if the restore is interrupted.
+// REQUIRES: plan_restore() has succeeded.
 Result<SpaceEstimate> estimate_space(const RestoreJob& job, const SnapshotPair* recent);
 
 }  // namespace voldfs::dht

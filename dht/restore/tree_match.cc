@@ -10,11 +10,12 @@ struct CounterpartCandidate {
   bool may_differ = false;
 };
 
-// The best comes first. `successor`: what has the object's name in the newer tree; may be null.
+// Returns the possible counterparts of the older object at `name`, best first. `successor` is the object that has this
+// name in the newer tree, or null.
 std::vector<CounterpartCandidate> counterpart_candidates(const ChangedTrees& trees, const TreeName& name,
                                                          const SnapshotObject* successor) {
   const SnapshotObject& object = trees.older.at(name);
-  // To replace the top directory, a restore would need a second name outside its path.
+  // The top directory is never replaced, because that would require a temporary name outside the restored path.
   if (name.dir.is_none() && object.is_directory() && successor) return {{successor, true}};
   const auto reaches_outside = [&](const Id& id) {
     return !trees.is_whole_volume() && trees.newer.has_other_names(id);
@@ -60,7 +61,8 @@ Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& tree
   if (trees.older.has_ambiguous_id(trees.newer)) return fail(ENOTUNIQ);
   const std::vector<TreeName> names = trees.older.top_down();
   TreeMatch match{.extra = trees.newer.top_down()};
-  // A top of another type has to go, with all that is in it, before the older one can get its name.
+  // If the type of the top has changed, it must be removed with all of its contents before the older object can take
+  // its name.
   if (!names.empty() && !match.extra.empty() && trees.older.at(names[0]).type != trees.newer.at(names[0]).type) {
     match.missing = names;
     return match;

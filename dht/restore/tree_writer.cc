@@ -11,7 +11,8 @@
 #include "dht/names/brick_sync.h"
 #include "dht/restore/restore_job.h"
 
-// Every step leaves an ordinary tree, in which the next restore finds ordinary changes. So there is no journal.
+// Applies the plan of a restore to the live volume. Every step leaves a valid tree, in which another restore would find
+// ordinary differences. An interrupted restore therefore needs no journal.
 namespace voldfs::dht {
 namespace {
 
@@ -33,13 +34,14 @@ class TreeWriter {
   }
 
  private:
-  // A surplus name that cannot go yet: it leads to a twin, or to a directory with one.
+  // An extra name that cannot be removed yet, because it refers to a counterpart or to a directory that contains one.
   struct DeferredRemoval {
     TreeName original{}, current{};
-    bool is_used = false;  // it has become a missing name
+    // True if the entry has been renamed to a missing name, so that nothing is left to remove.
+    bool is_used = false;
   };
 
-  // Counts a step, or explains why it has failed.
+  // Counts a successful step, or returns the error message for a failed one.
   Explained<void> finish_step(Result<void> step, const PartialTree& tree, const TreeName& name) {
     if (step) step = job_.steps.advance();
     if (step) return {};
@@ -53,7 +55,7 @@ class TreeWriter {
 
   static std::string temporary_name() { return std::string(kTemporaryPrefix) + Id::random().hex(); }
 
-  // Returns a name in a live directory that the restore changes anyway, and that lies within the path.
+  // Returns a name in a live directory that is within the path, and that the restore changes anyway.
   std::optional<TreeName> place_for_marker() const {
     for (const TreeName& name : match_.missing)
       if (auto place = match_.in_newer(name); place && !place->dir.is_none()) return place;
@@ -62,7 +64,8 @@ class TreeWriter {
     return std::nullopt;
   }
 
-  // An empty file tells the next restore that this one was interrupted, for as long as a quota's usage may grow.
+  // On a volume with quotas, this creates an empty marker file that exists for as long as the usage may grow. If the
+  // restore is interrupted, the next one finds the marker and skips the quota check.
   Explained<void> add_marker() {
     const auto place = job_.volume.map()->quotas.limits.empty() ? std::nullopt : place_for_marker();
     if (!place) return {};
@@ -71,7 +74,7 @@ class TreeWriter {
       return job_.volume.mknod(dir, marker.name, S_IFREG, 0, kAsRoot);
     });
     if (made) marker_ = marker;
-    // A restore that just fits goes without it.
+    // A restore that barely fits proceeds without the marker.
     if (made || made.error().code == ENOSPC || made.error().code == EDQUOT) return {};
     return finish_step(fail(made.error()), newer_, marker);
   }
@@ -100,7 +103,7 @@ class TreeWriter {
     return {};
   }
 
-  // Those that shrink come first, to free space for those that grow.
+  // Files that shrink are rewritten first, to free space for those that grow.
   Explained<void> rewrite_files() {
     std::vector<Id> ids = match_.modified;
     std::stable_partition(ids.begin(), ids.end(), [&](const Id& id) {
@@ -111,7 +114,7 @@ class TreeWriter {
     return {};
   }
 
-  // From the top, so that no directory is moved into itself.
+  // Names are added from the top down, so that no directory is moved into itself.
   Explained<void> add_missing() {
     for (const TreeName& name : match_.missing) {
       if (auto done = finish_step(add(name), older_, name); !done) return done;
@@ -128,7 +131,8 @@ class TreeWriter {
     return {};
   }
 
-  // From the bottom, so that users enter a new directory only when all in it has its permissions.
+  // Sets the attributes of directories from the bottom up, so that users can enter a new directory only after
+  // everything in it has the right permissions.
   Explained<void> finish_directories() {
     for (const Id& id : match_.mtime_changed) unfinished_.insert(counterparts_.at(id));
     std::vector<TreeName> names = older_.top_down();
@@ -152,7 +156,7 @@ class TreeWriter {
     if (object.type == wire::ObjectType::kFile && !match_.matched.contains(object.id())) {
       const auto live = job_.volume.lookup(*dir, name.name, kAsRoot);
       if (!live) return fail(live.error());
-      // No snapshot has what was written after the newer one.
+      // Do not remove a file that was written after the newer snapshot, because no snapshot contains that data.
       if (live->attr.size != object.attr.size || !have_same_mtime(live->attr, object.attr)) return fail(ESTALE);
     }
     ++job_.report.names_removed;
@@ -168,7 +172,7 @@ class TreeWriter {
     }
     const auto live = file(counterpart.id());
     if (!live) return fail(live.error());
-    // What was written after the newer snapshot is not among the changed ranges.
+    // Do not rewrite a file that was written after the newer snapshot, because the plan does not cover that change.
     if (live->attr.size != counterpart.attr.size || !have_same_mtime(live->attr, counterpart.attr)) return fail(ESTALE);
     if (object.type != wire::ObjectType::kFile) return overwrite_object(job_, object, *live, nullptr);
     const auto opened = job_.volume.open(live->node, O_RDWR, kAsRoot);
@@ -179,8 +183,8 @@ class TreeWriter {
     return written;
   }
 
-  // The file has no name while its data is a mixture. After an interruption it is a removed file, which the next
-  // restore revives and finishes.
+  // The file is unlinked while it contains a mixture of old and new data. After an interruption it is a deleted file,
+  // which the next restore undeletes and finishes.
   Result<void> rewrite_unnamed(const SnapshotObject& object, const Entry& live, const OpenFilePtr& opened) {
     const std::vector<TreeName>& names = newer_.names_of(live.node->id());
     for (const TreeName& name : names) {
@@ -269,16 +273,21 @@ class TreeWriter {
   const RestoreJob& job_;
   const TreeMatch& match_ = job_.match;
   const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
-  std::unordered_map<Id, Id> counterparts_ = match_.counterparts;  // and what has been brought back
+  // Also maps each object that has been recreated to its new id.
+  std::unordered_map<Id, Id> counterparts_ = match_.counterparts;
 
-  // All ids below are live ones.
+  // All ids in the members below are those of live objects.
   std::optional<TreeName> marker_;
-  std::vector<DeferredRemoval> deferred_;  // the deepest first
+  // The deepest names come first. The next two maps contain indexes into this vector.
+  std::vector<DeferredRemoval> deferred_;
   std::map<TreeName, size_t> deferred_by_name_;
-  std::multimap<Id, size_t> deferred_by_id_;     // the unused ones
-  std::unordered_map<Id, TreeName> new_places_;  // of files
+  // Contains only the entries that have not been renamed to a missing name.
+  std::multimap<Id, size_t> deferred_by_id_;
+  // The current names of the files that the restore has created or renamed.
+  std::unordered_map<Id, TreeName> new_places_;
   std::unordered_map<Id, NodePtr> directories_;
-  std::unordered_set<Id> unfinished_;  // directories whose attributes have to be set
+  // The directories whose attributes still have to be set.
+  std::unordered_set<Id> unfinished_;
 };
 
 }  // namespace

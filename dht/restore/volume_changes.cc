@@ -3,8 +3,10 @@
 
 #include "dht/restore/changed_trees.h"
 
-// First all changed names go into the trees. Whatever still lacks a name then has one that is the same in both
-// snapshots: a file that was written, one that has gained or lost a hard link, and the directories above them all.
+// Builds the changed trees for a whole volume in two passes. The first pass adds all changed names. Any object that
+// still has no name then has one that is the same in both snapshots, and the second pass finds that name. This applies
+// to a file that was written, to a file that has gained or lost a hard link, and to the directories above all changed
+// objects.
 namespace voldfs::dht {
 namespace {
 
@@ -36,7 +38,7 @@ class VolumeChanges {
   struct Side {
     explicit Side(const SnapshotReader& of) : reader(of) {}
 
-    // Null: the snapshot has none.
+    // Returns null if the snapshot does not contain the directory.
     Result<const SnapshotObject*> directory(const Id& id) {
       auto known = directories.find(id);
       if (known == directories.end()) {
@@ -60,7 +62,8 @@ class VolumeChanges {
       const std::optional<StatById>& found = *answer;
       if (!found) continue;
       if (found->entry.type == wire::ObjectType::kDirectory) return examine_directory(id);
-      if (side == &older_ && found->entry.attr.nlink > 0) {  // or else all of its names are among the changed ones
+      // A link count of 0 means that the file was deleted, so all of its names are among the changed names.
+      if (side == &older_ && found->entry.attr.nlink > 0) {
         file_hints_[id] = {found->entry.parent, found->name};
         require_name(id);
       }
@@ -69,7 +72,7 @@ class VolumeChanges {
     return {};
   }
 
-  // A new directory may lie only on bricks that have no record of it.
+  // A new directory may be located only on bricks that have no record of it, so it is found only through its name.
   Result<void> examine_unrecorded() {
     while (!named_directories_.empty()) {
       const Id id = named_directories_.back();
@@ -99,7 +102,7 @@ class VolumeChanges {
     });
   }
 
-  // To both trees, as far as they lead to something.
+  // Looks up the names in both snapshots, and adds those that exist to the trees.
   Result<void> add_names(const Id& dir_id, const std::vector<std::string>& names) {
     for (Side* side : {&older_, &newer_}) {
       const auto dir = side->directory(dir_id);
@@ -132,7 +135,7 @@ class VolumeChanges {
     return before == after ? !before : (before ? older_ : newer_).tree.has_other_names(id);
   }
 
-  // Either part may be missing, or wrong.
+  // Returns the probable directory and name of an object. Either may be missing or wrong.
   Result<TreeName> hint_for(const Id& id) {
     if (const auto hint = file_hints_.find(id); hint != file_hints_.end()) return hint->second;
     if (!older_.directories.contains(id)) return TreeName{};
@@ -149,7 +152,8 @@ class VolumeChanges {
     return add_names(hint.dir, {hint.name});
   }
 
-  // For a file that only one tree has, though it has further names. Its brick finds it in the other snapshot by its id.
+  // Handles a file that is in only one tree although it has further hard links. Its brick finds it in the other
+  // snapshot by its id.
   Result<void> follow_link(const Id& id) {
     const SnapshotObject* const lost = older_.tree.find(id);
     const SnapshotObject* const known = lost != nullptr ? lost : newer_.tree.find(id);
@@ -157,7 +161,8 @@ class VolumeChanges {
     SnapshotObject other = *known;
     auto answer = stat_by_id(pair_.older, id, {known->brick});
     if (const auto before = answer.value_or(std::nullopt); before && lost != nullptr) {
-      if (before->entry.object.handle.size == 0) return {};  // as from a brick of 0.4.0
+      // A brick of release 0.4.0 returns no handle.
+      if (before->entry.object.handle.size == 0) return {};
       other = {known->type, before->entry.object, known->brick};
       answer = stat_by_id(pair_.newer, id, {known->brick}, 0, other.ref.handle);
     }
@@ -175,7 +180,8 @@ class VolumeChanges {
     return {};
   }
 
-  // Tries the hinted names, then the hinted directories, and last the whole volume.
+  // Finds a name for each object in unnamed_. It tries the hinted names first, then searches the hinted directories,
+  // and finally the whole volume.
   Result<void> find_names() {
     std::unordered_set<Id> sought;
     std::set<Id> hinted;
@@ -211,10 +217,13 @@ class VolumeChanges {
   const OtherLinks other_links_;
   Side older_{pair_.older}, newer_{pair_.newer};
   std::unordered_map<Id, TreeName> file_hints_;
-  std::vector<Id> named_directories_;  // that were not in examined_ when they got a name
-  std::unordered_set<Id> examined_;    // directories
+  // The directories that had not been examined yet when they were added to a tree.
+  std::vector<Id> named_directories_;
+  // The directories that have been examined.
+  std::unordered_set<Id> examined_;
   std::vector<Id> unnamed_;
-  std::unordered_set<Id> ever_unnamed_;  // all that have ever been in unnamed_
+  // All ids that have ever been added to unnamed_.
+  std::unordered_set<Id> ever_unnamed_;
 };
 
 }  // namespace

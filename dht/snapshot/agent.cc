@@ -15,8 +15,10 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr int64_t kAbandonChecksPerTimeout = 10;     // within abandon_timeout_ms
-constexpr int64_t kScheduledRetryTimeoutMs = 5'000;  // short, because the other duties wait
+// How many times the agent looks for abandoned attempts within abandon_timeout_ms.
+constexpr int64_t kAbandonChecksPerTimeout = 10;
+// This timeout is short because the agent's other tasks wait in the meantime.
+constexpr int64_t kScheduledRetryTimeoutMs = 5'000;
 
 }  // namespace
 
@@ -45,7 +47,8 @@ void SnapshotAgent::refresh_map() {
   if (std::exchange(maps_taken_, taken) == taken) return;
   map_.reset();
   const std::string json = brick_.map();
-  if (json.find(kSnapshotsOption) == std::string::npos) return;  // spares other volumes the parsing
+  // This test avoids parsing the map of a volume that has no snapshots.
+  if (json.find(kSnapshotsOption) == std::string::npos) return;
   auto map = VolumeMap::parse(json);
   if (!log_outcome("read_map", map.map([](const VolumeMap&) {}))) return;
   if (map->root_home != brick_.ordinal || !map->started || !map->options.contains(kSnapshotsOption)) return;
@@ -63,7 +66,8 @@ void SnapshotAgent::run_due_tasks(const VolumeMap& map) {
   const bool is_authoritative = log_outcome("spread_list", sync_list(map));
   next_sync_ms_ = boottime_ms() + options_.sync_interval_ms;
   if (!is_authoritative) {
-    volume_.reset();  // its map may have addresses that are no more
+    // Reconnect next time, because the addresses of the bricks may have changed.
+    volume_.reset();
     next_take_ms_ = std::max(next_take_ms_, next_sync_ms_);
     return;
   }
@@ -89,7 +93,7 @@ Explained<void> SnapshotAgent::sync_list(const VolumeMap& map) {
 }
 
 Explained<void> SnapshotAgent::take_scheduled() {
-  // Otherwise a full list would stay full, even under a shorter schedule.
+  // Delete before taking. Otherwise a full list would stay full, even under a schedule that keeps fewer snapshots.
   if (list_.snapshots.size() >= kSnapshotsMax) {
     if (auto deleted = delete_expired(list_.snapshots.size() - kSnapshotsMax + 1); !deleted) return deleted;
   }
@@ -105,9 +109,9 @@ Explained<void> SnapshotAgent::take_scheduled() {
 Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   const auto found = list_snapshots(*volume_);
   if (!found) return explain(found.error());
-  // The schedule may have been changed to keep more. Then the next snapshot's turn is soon enough.
+  // The schedule may just have been changed to keep more snapshots, so leave the deletion to the next run.
   if (SnapshotSchedule::of(volume_->map()->options) != schedule_) return {};
-  // A restore that runs, or has to be repeated, may need the oldest one.
+  // A restore that is running, or that has to be repeated, may need the oldest snapshot.
   constexpr int64_t kRestoreGrace_s = 86'400;
   const auto is_recent_undo = [](const Snapshot& each) {
     return each.name.starts_with(kUndoSnapshotName) && std::abs(::time(nullptr) - each.created_s) < kRestoreGrace_s;
@@ -130,7 +134,8 @@ void SnapshotAgent::defer_snapshots_in_use(std::vector<Snapshot>& expired, size_
   const int64_t period_ms = schedule_.rules.front().period_s * 1000;
   const auto used = snapshots_in_use(*volume_, std::clamp(period_ms, options_.in_use_min_ms, options_.in_use_max_ms));
   log_outcome("find_used", used.map([](const auto&) {}));
-  // Two places stay free, for the next scheduled snapshot and a manual one. The newest are spared first.
+  // Two slots in the list stay free, for the next scheduled snapshot and for a manual one. If not all deletions can be
+  // deferred, the newest snapshots have priority.
   size_t kept = listed - expired.size();
   for (size_t at = expired.size(); at-- > 0 && kept + 2 < kSnapshotsMax;) {
     const Snapshot& snapshot = expired[at];
@@ -153,7 +158,7 @@ Explained<void> SnapshotAgent::abort_abandoned() {
     const auto brick =
         status::Brick::from_wire({reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size()});
     if (!brick.snapshots.has_value()) continue;
-    // If a wrong clock ends a live attempt, its taker begins another.
+    // If a wrong clock makes the agent abort an attempt that is still running, its process starts another attempt.
     const int64_t age_s = std::abs(std::time(nullptr) - brick.snapshots->incomplete_since);
     if (age_s >= options_.abandon_timeout_ms / 1000) number = std::max(number, brick.snapshots->incomplete);
   }

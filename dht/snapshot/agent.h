@@ -16,59 +16,108 @@ namespace voldfs::dht {
 
 class Volume;
 
+// The timing of a SnapshotAgent. Only tests change the durations.
 struct SnapshotAgentOptions {
-  client::ClientOptions client{};    // without a secret
-  int64_t poll_interval_ms = 500;    // at the brick's map and the clock
-  int64_t sync_interval_ms = 3'000;  // between two exchanges of the bricks' lists
-  int64_t retry_delay_ms = 30'000;   // until a scheduled snapshot that has failed is tried again, or its period if less
-  int64_t abandon_timeout_ms = 600'000;  // an attempt that is older has lost its taker
-  // A snapshot is in use for one period of the schedule after a client has last used it, but within these bounds.
+  // The options for the agent's connections to the bricks. The agent fills in the secret itself.
+  client::ClientOptions client{};
+  // How often an active agent checks whether the volume map has changed or a task is due.
+  int64_t poll_interval_ms = 500;
+  // How often an active agent synchronizes the snapshot list between the bricks. An idle agent checks the volume map at
+  // this interval.
+  int64_t sync_interval_ms = 3'000;
+  // How long the agent waits before it retries a scheduled snapshot that has failed. If the period of the schedule is
+  // shorter, it waits for that period instead.
+  int64_t retry_delay_ms = 30'000;
+  // An attempt to take a snapshot that is still incomplete after this time counts as abandoned, and is aborted.
+  int64_t abandon_timeout_ms = 600'000;
+  // A snapshot counts as in use for one period of the schedule after a client has last used it. That time is clamped to
+  // these bounds.
   int64_t in_use_min_ms = 10'000, in_use_max_ms = 600'000;
-  int64_t deferral_max_ms = 86'400'000;  // for which an expired snapshot stays because it is in use
+  // The longest time for which the deletion of an expired snapshot is deferred because the snapshot is in use.
+  int64_t deferral_max_ms = 86'400'000;
 };
 
-// Runs the schedule, passes the list of snapshots between the bricks, and aborts abandoned attempts. It is idle and
-// unconnected unless its brick is the root's home of a volume with snapshots. Made and stopped by one thread.
+// Performs the background work for the snapshots of one volume. The agent has three tasks:
+//
+// - It takes the snapshots that the volume's schedule calls for, and deletes the scheduled snapshots that have expired.
+// - It synchronizes the snapshot list. Every brick (a storage directory and the process that serves it) stores a copy
+//   of that list, and a brick that was offline has missed changes.
+// - It aborts attempts to take a snapshot that were abandoned halfway, for example because voldctl was killed. The
+//   bricks can then free what they have saved for those attempts.
+//
+// Each voldbrick that serves clients runs an agent, but only one agent of a volume is active: the one on the "root's
+// home", which is the brick that stores the authoritative record of the root directory. That brick also decides which
+// snapshots exist. The other agents, and those of a volume that is stopped or does not have snapshots enabled, only
+// watch the volume map (the volume's configuration) and open no connections.
+//
+// The agent runs in the brick so that the schedule works while the management daemon is down. It is an ordinary client
+// of all bricks, and uses the same functions as voldctl (control.h). It stores nothing on disk, so after a restart or a
+// failover the next agent simply continues from the snapshot list. Errors are logged, and the task is retried later.
+//
+// The constructor starts a thread that does all of the work, and the destructor joins it. One thread must create, stop
+// and destroy the agent.
 class SnapshotAgent {
  public:
+  // Gives the agent access to the brick in whose process it runs. The agent's thread calls these functions.
   struct Brick {
+    // The brick's number in the volume map.
     uint16_t ordinal = 0;
+    // Returns a counter that changes whenever the brick accepts a new volume map.
     std::function<uint64_t()> maps_taken{};
+    // Returns the current volume map as JSON.
     std::function<std::string()> map{};
-    std::function<std::vector<uint8_t>()> servers_key{};  // returns none if the brick lacks it
+    // Returns the secret that only servers have, which is required to take or delete a snapshot. The result is empty if
+    // the brick does not have the key.
+    std::function<std::vector<uint8_t>()> servers_key{};
   };
 
   SnapshotAgent(Brick brick, SnapshotAgentOptions options);
+  // Waits briefly for the thread to finish its current request, and then cuts its connections.
   ~SnapshotAgent();
 
-  // Has the thread begin nothing new. Returns at once.
+  // Tells the thread to start no new work, and returns without waiting for it.
   void ask_to_stop() { thread_.stop(); }
 
  private:
   void run();
+  // Parses the brick's volume map if it has changed, and sets map_ and schedule_.
   void refresh_map();
   void run_due_tasks(const VolumeMap& map);
+  // Connects to the bricks if necessary, synchronizes their snapshot lists, and stores the result in list_.
   Explained<void> sync_list(const VolumeMap& map);
+  // Takes a scheduled snapshot, and then deletes the expired ones. If the list is full, it also deletes first.
   Explained<void> take_scheduled();
+  // Deletes at most `count_max` expired snapshots. For a day after a restore that has left an undo snapshot, it deletes
+  // nothing unless the list is nearly full, because the restore may have to be repeated.
   Explained<void> delete_expired(size_t count_max);
-  // Removes those that are in use from `expired`, which are some of `listed` snapshots.
+  // Removes the snapshots that clients are using from `expired`, so that they are not deleted yet. `listed` is the
+  // number of all snapshots of the volume, including the expired ones.
   void defer_snapshots_in_use(std::vector<Snapshot>& expired, size_t listed);
   Explained<void> abort_abandoned();
-  // Logs an error, unless it is the same as the last time. Returns whether there is none.
+  // Logs the error in `outcome`, unless the previous run of `task` failed with the same error. Returns true if
+  // `outcome` is a success.
   bool log_outcome(const char* task, const Explained<void>& outcome);
 
   const Brick brick_;
   const SnapshotAgentOptions options_;
 
-  // The thread's own.
+  // Only the agent's thread accesses the members from here to deferred_since_ms_.
+
+  // The value of Brick::maps_taken() when the map was last read.
   std::optional<uint64_t> maps_taken_;
-  std::optional<VolumeMap> map_;  // none: there is nothing to do here
+  // The volume map. It is empty while this agent is idle.
+  std::optional<VolumeMap> map_;
   SnapshotSchedule schedule_;
+  // The connections to the bricks. Null while the agent is idle, and after a failed synchronization.
   std::unique_ptr<Volume> volume_;
+  // The snapshot list as of the last synchronization.
   SnapshotList list_;
-  int64_t next_sync_ms_ = 0, next_take_ms_ = 0, next_abort_ms_ = 0;  // at the earliest
-  std::map<std::string, std::string> last_errors_;                   // by duty
-  std::map<uint32_t, int64_t> deferred_since_ms_;                    // by the number of an expired snapshot
+  // The earliest time at which each task may run again, on the clock of boottime_ms().
+  int64_t next_sync_ms_ = 0, next_take_ms_ = 0, next_abort_ms_ = 0;
+  // Maps the name of a task to the error of its last run, which is empty after a success.
+  std::map<std::string, std::string> last_errors_;
+  // Maps the number of an expired snapshot to the time at which its deletion was first deferred.
+  std::map<uint32_t, int64_t> deferred_since_ms_;
 
   StopLimit stop_limit_;
   BackgroundThread thread_;

@@ -8,14 +8,16 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr uint32_t kControlOpenMs = 8'000;  // longer than an election
+// The timeout for connecting to the volume is longer than the election of a new primary.
+constexpr uint32_t kControlOpenMs = 8'000;
 
-// Has the root's home take the step, and tells the other bricks.
+// Sends `step` to the root's home, which decides it, and then synchronizes the lists of the other bricks.
 Explained<void> decide_at_root_home(Volume& volume, wire::SnapshotStep step, uint32_t number) {
   const ControlCalls calls(volume);
   const Answer answer = calls.send_step_to(calls.root_home(), {.step = step, .snapshot = number});
   if (!answer.status) return explain(calls.describe_error(answer));
-  static_cast<void>(sync_snapshot_list(volume));  // it is decided, and the home's agent spreads it too
+  // An error does not matter here. The step has taken effect, and the SnapshotAgent also synchronizes the lists.
+  static_cast<void>(sync_snapshot_list(volume));
   return {};
 }
 
@@ -67,7 +69,8 @@ Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms
   const ControlCalls calls(volume);
   std::set<uint32_t> numbers;
   for (const Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kLastUses})) {
-    if (answer.status == fail(EINVAL)) continue;  // the brick does not know the step
+    // A brick of release 0.4.0 does not know this step.
+    if (answer.status == fail(EINVAL)) continue;
     if (!answer.status) return explain(calls.describe_error(answer));
     const auto uses = wire::parse_array<wire::SnapshotUse>(answer.reply.data);
     if (!uses) return explain(fmt::format("The answer of brick {} cannot be read.", answer.ordinal));
@@ -80,7 +83,8 @@ Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms
 Explained<void> abort_snapshots(Volume& volume, uint32_t number) {
   const auto found = sync_snapshot_list(volume);
   if (!found) return explain(found.error());
-  // A former home may be the only one to know that it has committed one of them.
+  // Every brick must respond, because a former root's home may be the only one that knows that it has committed one of
+  // these attempts.
   if (!found->brick_errors.empty()) return explain(joined(found->brick_errors, " "));
   return decide_at_root_home(volume, wire::SnapshotStep::kAbort, number);
 }

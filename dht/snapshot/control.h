@@ -11,50 +11,77 @@
 #include "brick/base/config/snapshot_list.h"
 #include "dht/volume.h"
 
-// Takes, deletes and lists a volume's snapshots (docs/design/snapshots.md). Nothing here has a state, so any number of
-// processes may do it at once, and may die anywhere. Blocking; any thread.
+// Takes, deletes and lists the snapshots of a volume (docs/design/snapshots.md). The callers are voldctl, the restore
+// code and the SnapshotAgent that runs the schedule. A caller opens the volume with open_for_snapshots(), and passes it
+// to the other functions.
+//
+// A volume is spread over bricks (storage directories, each served by a process), and every brick stores a copy of the
+// snapshot list. One brick, the "root's home", stores the authoritative record of the root directory. A snapshot is
+// created or deleted at the moment when that brick changes its list. The other copies catch up afterwards, and can be
+// merged in any order.
+//
+// All state is stored on the bricks. Therefore any number of processes may call these functions at the same time, and a
+// process may die at any point. The functions block, and may be called from any thread. Their errors are complete
+// sentences for an administrator.
 namespace voldfs::dht {
 
-// Opens the volume as a client that caches nothing, and that fails instead of waiting for a brick that is down.
-// For anything but reading, the secret in `options` must be the servers' key.
+// Opens the volume as a client that caches nothing, and that fails instead of waiting for a brick that is offline. To
+// do anything other than read, the secret in `options` must be the servers' key, which ordinary clients never receive.
 Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::ClientOptions options);
 
+// The result of asking all bricks for their copies of the snapshot list.
 struct MergedSnapshotList {
+  // The merged lists of the bricks that responded.
   SnapshotList list{};
-  std::vector<std::string> brick_errors{};  // a sentence for each brick whose list is not in it
-  bool is_authoritative = false;            // the root's home has answered, which decides
+  // One error message for each brick whose list could not be obtained.
+  std::vector<std::string> brick_errors{};
+  // True if `list` includes the list of the root's home. Otherwise it may be out of date.
+  bool is_authoritative = false;
 };
 
-// Merges the lists of the bricks that answer. Fails if none does.
+// Merges the snapshot lists of the bricks that respond, without changing them. Fails only if no brick returns a list.
 Explained<MergedSnapshotList> list_snapshots(Volume& volume);
 
+// Describes a snapshot that is to be taken.
 struct NewSnapshot {
   std::string name{};
-  bool has_timestamp = true;  // the name gets snapshot_timestamp()
+  // If true, snapshot_timestamp() is appended to the name.
+  bool has_timestamp = true;
+  // If true, the snapshot belongs to the schedule, which deletes it when it expires.
   bool is_scheduled = false;
-  int64_t retry_timeout_ms = 60'000;  // for how long attempts are repeated while a brick is not ready
-  std::stop_token stop{};             // ends that early
+  // How long take_snapshot() retries after a temporary failure, such as a brick that is not ready.
+  int64_t retry_timeout_ms = 60'000;
+  // A stop request cancels the remaining retries.
+  std::stop_token stop{};
 };
 
-// Refuses a bad name, one that is taken, and one snapshot too many. take_snapshot() does this first.
+// Fails if the name is invalid or already exists in `list`, or if `list` has the maximum number of snapshots.
+// take_snapshot() performs this check itself, so a caller needs it only to fail early.
 Explained<void> check_new_snapshot(const SnapshotList& list, const NewSnapshot& wanted);
 
-// Needs every brick, and kSnapshotsOption in their maps. After an error there is no such snapshot, unless the sentence
-// says that this is unknown.
+// Takes a snapshot that is consistent across all bricks, and returns it. All bricks pause changes for a moment (at most
+// wire::kSnapshotHoldMs), and no data is copied. Every brick must be online, and kSnapshotsOption must be set in its
+// volume map.
+//
+// After an error the snapshot does not exist, with one exception: if the root's home does not confirm the final commit,
+// the message says that the outcome is unknown.
 Explained<Snapshot> take_snapshot(Volume& volume, const NewSnapshot& wanted);
 
-// Needs only the root's home, and no room. The bricks free the snapshot's room afterwards.
-// `id`: the name must still be this snapshot's; none: any.
+// Deletes the snapshot called `name`. Only the root's home must be online, and its disk may be full. The bricks free
+// the snapshot's space afterwards, in the background. If `id` is set, the call fails unless the snapshot has that id,
+// which protects a newer snapshot with the same name.
 Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id& id = {});
 
-// The numbers of the snapshots that a client has had mounted, held open or read within the last `within_ms`. Needs
-// every brick. One of 0.4.0 reports none.
+// Returns the numbers of the snapshots that a client has had mounted, held open or read within the last `within_ms`.
+// Every brick must be online. A brick that runs release 0.4.0 does not track this, and reports no use.
 Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms);
 
-// Ends all attempts up to this number that are undecided. Needs every brick.
+// Aborts all uncommitted attempts to take a snapshot whose number is at most `number`, so that they can never be
+// committed. Existing snapshots are not affected. Every brick must be online.
 Explained<void> abort_snapshots(Volume& volume, uint32_t number);
 
-// Gives every brick that answers what the others' lists have. Fails without the root's home.
+// Merges the snapshot lists of the bricks that respond, and sends the result to each brick whose list differs. Returns
+// the merged list. Fails if the root's home does not respond.
 Explained<MergedSnapshotList> sync_snapshot_list(Volume& volume);
 
 }  // namespace voldfs::dht

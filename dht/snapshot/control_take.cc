@@ -1,4 +1,4 @@
-// Taking a snapshot (docs/design/snapshots.md, "Taking one").
+// Implements the protocol that takes a snapshot on all bricks (docs/design/snapshots.md, "Taking one").
 
 #include <algorithm>
 #include <condition_variable>
@@ -16,16 +16,19 @@ namespace voldfs::dht {
 namespace {
 
 constexpr int64_t kTakeBackoffMinMs = 40, kTakeBackoffMaxMs = 4'000;
-// Few, because a prepared brick gives no write grants, and another may refuse for as long as a scrub takes.
+// The number of tries is small, because a prepared brick issues no write grants, and another brick may refuse for as
+// long as a scrub takes.
 constexpr int kPrepareTriesMax = 3;
-constexpr int64_t kCommitRetryTimeoutMs = 30'000;  // outlasts a restart or a failover of the root's home
+// This timeout is long enough for a restart or a failover of the root's home.
+constexpr int64_t kCommitRetryTimeoutMs = 30'000;
 
-// Growing pauses, which are random so that two takers get out of each other's way. One thread.
+// Exponential backoff up to a deadline. The pauses are random, so that two processes that take snapshots at the same
+// time do not keep colliding. Only one thread may use an instance.
 class RandomizedBackoff {
  public:
   RandomizedBackoff(int64_t deadline_ms, std::stop_token stop) : deadline_ms_(deadline_ms), stop_(std::move(stop)) {}
 
-  // False: do not try again.
+  // Sleeps before the next try. Returns false if the deadline had already passed, or if a stop is requested.
   bool wait() {
     const int64_t left_ms = deadline_ms_ - boottime_ms();
     if (left_ms <= 0) return false;
@@ -46,7 +49,8 @@ class RandomizedBackoff {
 
 struct AttemptError {
   std::string message{};
-  bool is_retryable = false;  // another attempt may succeed
+  // True if another attempt may succeed.
+  bool is_retryable = false;
 };
 
 template <class T>
@@ -69,7 +73,8 @@ std::string full_name_at(const NewSnapshot& wanted, int64_t time_s) {
   return wanted.has_timestamp ? wanted.name + snapshot_timestamp(time_s) : wanted.name;
 }
 
-// One pass through the steps, on the bricks that the map has at its start. One thread.
+// Makes one attempt to take a snapshot, on the bricks that are in the volume map when the attempt starts. Only one
+// thread may use an instance.
 class SnapshotAttempt {
  public:
   SnapshotAttempt(Volume& volume, const NewSnapshot& wanted, int64_t deadline_ms)
@@ -78,7 +83,8 @@ class SnapshotAttempt {
   AttemptResult<Snapshot> run() {
     const auto done = prepare().and_then([this] { return open_layers(); }).and_then([this] { return commit(); });
     if (!done) cancel();
-    if (may_have_opened_) static_cast<void>(sync_snapshot_list(volume_));  // the home's agent does it too
+    // An error does not matter here, because the SnapshotAgent also synchronizes the lists.
+    if (may_have_opened_) static_cast<void>(sync_snapshot_list(volume_));
     return done.map([this] { return snapshot_; });
   }
 
@@ -93,7 +99,7 @@ class SnapshotAttempt {
         AttemptError{calls_.describe_error(answer), is_answer_lost(answer) || has_failed_with(answer, EAGAIN)});
   }
 
-  // Returns the worst.
+  // Returns the most serious error among the answers. A permanent error takes precedence over a retryable one.
   AttemptResult<void> check(const std::vector<Answer>& answers) const {
     AttemptResult<void> worst;
     for (const Answer& answer : answers)
@@ -101,14 +107,16 @@ class SnapshotAttempt {
     return worst;
   }
 
-  // A brick that has joined since the start has not held, and may have changes that belong into the snapshot.
+  // Also fails if the set of bricks has changed. A brick that has joined since the start has not paused its changes,
+  // and may have some that belong in the snapshot.
   AttemptResult<void> check_with_map(const std::vector<Answer>& answers) const {
     if (auto all = check(answers); !all) return all;
     if (calls_.refresh_map(answers) && calls_.bricks() == bricks_ && calls_.root_home() == root_home_) return {};
     return retryable_error("The volume's bricks are being changed.");
   }
 
-  // Two takers may each have prepared some bricks. The one that has the home waits for the rest, and the other yields.
+  // Two processes may each have prepared some of the bricks. The one that has prepared the root's home waits for the
+  // remaining bricks, and the other one gives up its attempt.
   std::vector<Answer> ask_to_prepare() const {
     RandomizedBackoff backoff(deadline_ms_, wanted_.stop);
     const auto is_worth_waiting = [this](const Answer& answer) {
@@ -133,7 +141,8 @@ class SnapshotAttempt {
     const MergedSnapshotList found = calls_.merge_lists(answers);
     if (!found.brick_errors.empty()) return permanent_error(joined(found.brick_errors, " "));
     if (const auto allowed = check_new_snapshot(found.list, wanted_); !allowed) return permanent_error(allowed.error());
-    // To decide this number deletes every lower one that the home does not know of.
+    // Bring all lists up to date first. Committing this number marks every lower number as deleted unless the root's
+    // home has it in its list.
     if (auto pushed = check(calls_.push_list(found.list, answers)); !pushed) return pushed;
 
     snapshot_.created_s = std::time(nullptr);
@@ -143,7 +152,8 @@ class SnapshotAttempt {
     return {};
   }
 
-  // Users wait from kHold to kOpen, so nothing else is asked in between.
+  // Pauses the changes on all bricks, and then has each brick start a new layer, which is the folder in which it saves
+  // old data for this snapshot. Users are blocked from kHold to kOpen, so no other request is sent in between.
   AttemptResult<void> open_layers() {
     const std::vector<Answer> holds = calls_.send_step(bricks_, body(Step::kHold));
     if (auto all = check(holds); !all) return all;
@@ -170,7 +180,7 @@ class SnapshotAttempt {
     }
   }
 
-  // Both may fail. Then the bricks end the attempt by themselves, and the home's agent aborts it.
+  // Both requests may fail. The bricks then time out by themselves, and the SnapshotAgent aborts the attempt.
   void cancel() const {
     calls_.send_step(bricks_, body(Step::kCancel));
     if (may_have_opened_) calls_.send_step_to(root_home_, body(Step::kAbort));
@@ -182,7 +192,7 @@ class SnapshotAttempt {
   const ControlCalls calls_{volume_};
   const std::vector<SubvolumeId> bricks_ = calls_.bricks();
   const SubvolumeId root_home_ = calls_.root_home();
-  // Its id also names the attempt.
+  // The id of the snapshot also identifies the attempt.
   Snapshot snapshot_{.id = Id::random(), .is_scheduled = wanted_.is_scheduled, .last_ordinal = bricks_.back()};
   bool may_have_opened_ = false;
 };
@@ -192,7 +202,7 @@ class SnapshotAttempt {
 Explained<void> check_new_snapshot(const SnapshotList& list, const NewSnapshot& wanted) {
   for (const std::string& name : {wanted.name, full_name_at(wanted, 0)})
     if (auto valid = check_snapshot_name(name); !valid) return valid;
-  // A name with a timestamp is free a second later.
+  // A name with a timestamp is not checked, because a retry one second later produces a different name.
   if (!wanted.has_timestamp && list.find(wanted.name) != nullptr)
     return explain("Snapshot " + wanted.name + " already exists.");
   if (!list.has_place_for(wanted.name))

@@ -11,7 +11,7 @@
 namespace voldfs::dht {
 namespace {
 
-// A restart or a failover is waited out, and a longer outage is not.
+// Makes requests wait for a brick during a restart or a failover, but fail during a longer outage.
 Caller with_outage_timeout(const Caller& caller) { return caller.only_if_up ? caller : unless_down(caller); }
 
 wire::SnapshotReadBody query_about(wire::SnapshotQuery query, const SnapshotObject& object, uint64_t offset = 0) {
@@ -22,7 +22,7 @@ std::string_view name_in_query(const SnapshotObject& object) {
   return object.is_directory() ? std::string_view() : object.name;
 }
 
-// For an object that the snapshot is known to have.
+// Use this for an object that is known to exist in the snapshot, where ENOENT means that its data has been lost.
 Error eio_if_absent(Error error) { return error.code == ENOENT ? Error(EIO) : error; }
 
 Result<wire::SnapshotEntry> stat_in_reply(const wire::Reply& reply) {
@@ -31,7 +31,7 @@ Result<wire::SnapshotEntry> stat_in_reply(const wire::Reply& reply) {
   return entry;
 }
 
-// 0: none of the copies is a home.
+// Returns the brick whose copy is the most recent home of the directory, or 0 if no copy is a home.
 SubvolumeId home_among_copies(const auto& copies) {
   std::pair<uint32_t, SubvolumeId> best{};
   for (const auto& [brick, copy] : copies)
@@ -56,7 +56,8 @@ Result<SnapshotList> SnapshotReader::list_snapshots(Topology& topology, Rpc& rpc
     return wire::Request(wire::Op::kSnapshotRead, wire::SnapshotReadBody{.query = wire::SnapshotQuery::kList});
   };
   const std::vector<Answer> answers = rpc.ask(topology.all_ordinals(), make, with_outage_timeout(caller));
-  std::set<std::string_view> texts;  // as a rule they are all the same
+  // The lists are usually identical, so each distinct text is parsed only once.
+  std::set<std::string_view> texts;
   for (const Answer& answer : answers)
     if (answer.status) texts.emplace(reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size());
   if (texts.empty()) return fail(EIO);
@@ -73,14 +74,16 @@ SnapshotReader::SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList&
     : topology_(topology), rpc_(rpc), snapshot_(std::move(snapshot)), is_broken_(list.is_broken(snapshot_.number)) {}
 
 std::vector<SubvolumeId> SnapshotReader::bricks() const {
-  topology_.discover(snapshot_.last_ordinal);  // the snapshot may be newer than this map
+  // The snapshot may include bricks that this client's volume map does not have yet.
+  topology_.discover(snapshot_.last_ordinal);
   std::vector<SubvolumeId> ordinals = topology_.all_ordinals();
   std::erase_if(ordinals, [this](SubvolumeId ordinal) { return ordinal > snapshot_.last_ordinal; });
   return ordinals;
 }
 
 Error SnapshotReader::translate_error(Error error, const Caller& caller) const {
-  if (error.code == ESTALE) {  // also from a brick that has not heard of the snapshot yet
+  // A brick that has not learned of the snapshot yet also returns ESTALE.
+  if (error.code == ESTALE) {
     const auto all = list_snapshots(topology_, rpc_, caller);
     return all && all->is_deleted(snapshot_.number) ? error : Error(EIO);
   }
@@ -110,7 +113,7 @@ std::vector<Answer> SnapshotReader::ask_each(const std::vector<SubvolumeId>& ord
   return answers;
 }
 
-// Whether the brick may have had names of the directory. It joins the set before it takes the first one.
+// A brick is added to the directory's member set before it stores its first entry.
 bool SnapshotReader::is_member(const wire::DirRecord& record, SubvolumeId brick) const {
   return brick <= snapshot_.last_ordinal && (record.epoch == 0 || brick == record.home || record.set.has(brick));
 }
@@ -123,20 +126,22 @@ void SnapshotReader::fetch_copies(const Id& id, std::vector<SubvolumeId> ordinal
     copies.emplace(answer.ordinal, answer.status ? stat_in_reply(answer.reply) : fail(answer.status.error()));
 }
 
-// `copies`: what bricks have said already. All are asked only if home is not among those.
+// All bricks are asked only if `copies` does not contain the home yet.
 Result<SnapshotObject> SnapshotReader::merge_directory(const Id& id, Copies copies, bool has_name,
                                                        const Caller& caller) const {
   if (home_among_copies(copies) == 0) fetch_copies(id, bricks(), copies, caller);
   SubvolumeId home = 0;
   std::vector<SubvolumeId> members;
-  while (home != home_among_copies(copies)) {  // a member may turn out to be a later home
+  // Repeat until the home is stable, because a member may turn out to be a more recent home.
+  while (home != home_among_copies(copies)) {
     home = home_among_copies(copies);
     members = bricks();
     std::erase_if(members, [&](SubvolumeId brick) { return brick == home || !copies.at(home)->dir.set.has(brick); });
     fetch_copies(id, members, copies, caller);
   }
   if (home == 0) {
-    // A copy may outlast its directory, and then the brick that was its home. That is a loss only if it has a name.
+    // A stale copy can outlive both its directory and the brick that was its home. A missing home therefore means data
+    // loss only if an entry refers to the directory.
     for (const auto& [brick, copy] : copies) {
       if (!copy && copy.error().code != ENOENT) return fail(copy.error());
       if (copy && has_name && topology_.is_gone(copy->dir.home)) return fail(EIO);
@@ -164,7 +169,6 @@ Result<SnapshotObject> SnapshotReader::directory(const Id& id, const Caller& cal
   return merge_directory(id, {}, /*has_name=*/id == kRootId, caller);
 }
 
-// Fills in those of the names that the brick had.
 Result<void> SnapshotReader::look_up_at(SubvolumeId brick, const Id& dir, std::span<SnapshotName* const> names,
                                         const Caller& caller) const {
   while (!names.empty()) {
@@ -199,7 +203,8 @@ Result<std::vector<SnapshotName>> SnapshotReader::resolve(const SnapshotObject& 
     if (const auto asked = look_up_at(brick, dir.id(), its_names, caller); !asked) return fail(asked.error());
   if (dir.record.epoch != 0) return found;
 
-  for (const SubvolumeId brick : bricks()) {  // an adopted name may be anywhere
+  // In a directory that was adopted from existing data (epoch 0), a name may be on any brick.
+  for (const SubvolumeId brick : bricks()) {
     std::vector<SnapshotName*> missing;
     for (SnapshotName& each : found)
       if (each.entry.status == ENOENT && each.authority != brick) missing.push_back(&each);
@@ -245,7 +250,8 @@ Result<SnapshotCandidates> SnapshotReader::candidates(const SnapshotObject& dir,
                                                       const Caller& caller) const {
   const auto layout = layout_at_snapshot(topology_, dir);
   if (!layout) return fail(layout.error());
-  // A set never shrinks. The layout tells a brick that had left before the snapshot from one that is missed.
+  // A brick never leaves a directory's member set. The layout distinguishes a brick that was removed before the
+  // snapshot, which has no names, from one whose names are needed.
   std::vector<SubvolumeId> authorities = dir.record.epoch == 0 ? bricks() : std::vector<SubvolumeId>();
   for (const Target& target : layout->targets())
     if (target.weight != 0 && is_member(dir.record, target.ordinal)) authorities.push_back(target.ordinal);
@@ -259,7 +265,7 @@ Result<SnapshotCandidates> SnapshotReader::candidates(const SnapshotObject& dir,
     const auto part = answer.reply.body<wire::SnapshotPage>();
     const std::vector<std::string_view> names = wire::split_texts(answer.reply.data);
     if (!part || (part->has_more && (names.empty() || names.back() <= after))) return fail(EPROTO);
-    // The page reaches only as far as every brick has listed.
+    // The merged page can extend only as far as every brick has listed its names.
     if (part->has_more && (page.next.empty() || names.back() < page.next)) page.next = names.back();
     for (const std::string_view name : names) all.emplace(name);
   }

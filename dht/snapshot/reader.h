@@ -12,94 +12,149 @@
 #include "brick/wire/snapshot.h"
 #include "dht/route/rpc.h"
 
+// Reads the files and directories of a snapshot (docs/design/snapshots.md, "Reading").
+//
+// A volume is spread over bricks (storage directories, each served by a process), and each brick can only report what
+// its own part looked like at the snapshot. The comments below use these terms for the way in which the parts fit
+// together:
+//
+// - The "authority" of a name is the brick that the name hashes to. It alone decides whether the name exists.
+// - A "stub" is an entry at the authority that points to a file or directory on another brick.
+// - A directory has a copy on each brick that stores some of its entries. Its "home" is the brick with the
+//   authoritative copy.
 namespace voldfs::dht {
 
-// A file or directory as it was at a snapshot, and how to reach it. A value.
+// A file or directory as it was at a snapshot, together with what is needed to address it in further requests. It is a
+// plain value that holds no resources on the bricks.
 struct SnapshotObject {
   wire::ObjectType type{};
   wire::ObjectRef ref{};
-  SubvolumeId brick = 0;  // that had it; of a directory, its home
-  Id dir{};               // the directory in which it lay
-  std::string name{};     // by which it was found; empty for a directory that was found by its id
+  // The brick that stored the file, or the home of the directory.
+  SubvolumeId brick = 0;
+  // The id of the parent directory.
+  Id dir{};
+  // The name by which the object was found. It is empty for a directory that was found by its id.
+  std::string name{};
   wire::Attr attr{};
-  wire::DirRecord record{};  // of a directory
-  // A brick of the directory has not answered, so the times and the link count in `attr` may be too low.
+  // For a directory, its record at the home, which says on which bricks its entries are located.
+  wire::DirRecord record{};
+  // True if a brick with a copy of the directory did not respond. The timestamps and the link count in `attr` are
+  // merged from all copies, so they may then be too low.
   bool is_partial = false;
 
   const Id& id() const { return ref.id; }
   bool is_directory() const { return type == wire::ObjectType::kDirectory; }
 };
 
-// A name as its authority had it.
+// A directory entry as its authority had it at the snapshot. SnapshotReader::follow() turns it into a SnapshotObject.
 struct SnapshotName {
   std::string name{};
   SubvolumeId authority = 0;
-  wire::SnapshotEntry entry{};  // its type and object.id are always known, unless it has a status
+  // If `entry.status` is 0, then `entry.type` and `entry.object.id` are valid, even for a stub. Otherwise the status is
+  // an errno.
+  wire::SnapshotEntry entry{};
 };
 
+// One page of a directory listing.
 struct SnapshotListing {
-  std::vector<SnapshotName> names{};  // ascending; may be empty before the end. A status in them is never ENOENT.
-  std::string next{};                 // the `after` of the next page; empty: this is the last one
-};
-
-// The same page before resolve(): some of its names may have led to nothing.
-struct SnapshotCandidates {
-  std::vector<std::string> names{};
+  // The entries, sorted by name. None has the status ENOENT. A page may be empty even if it is not the last one.
+  std::vector<SnapshotName> names{};
+  // The value to pass as `after` to get the next page. It is empty on the last page.
   std::string next{};
 };
 
+// One page of names that may have existed in a directory. SnapshotReader::resolve() tells which of them did.
+struct SnapshotCandidates {
+  std::vector<std::string> names{};
+  // The same as SnapshotListing::next.
+  std::string next{};
+};
+
+// Maps the name of an extended attribute to its value.
 using SnapshotXattrs = std::map<std::string, std::vector<std::byte>, std::less<>>;
 
-// Reads one snapshot of a volume (docs/design/snapshots.md). It needs no grants or opens, caches nothing, repairs
-// nothing, and checks no permissions. Blocking; any thread.
+// Presents one snapshot of a volume as a read-only tree, by combining the answers of the bricks. Mounts use it for
+// `.snaps` and for mounted snapshots, and the diff and restore code uses it to compare snapshots.
 //
-// ESTALE: the snapshot has been deleted. EIO: it is broken, or a brick that has the answer is down or gone. ENOENT is
-// always the word of the brick that would know.
+// To use it, pick a snapshot from list_snapshots(), construct a reader, and call directory() with kRootId or the id of
+// any other directory. From there, lookup() and list() descend the tree, and read(), readlink() and xattrs() return the
+// contents of an object.
+//
+// A snapshot never changes, so the reader is separate from the code for the live volume and much simpler: it takes no
+// leases, opens no files, caches nothing and repairs nothing. It does not check permissions either, so a caller that
+// acts for a user must do that. The functions block, and may be called from any thread.
+//
+// All functions that read the snapshot can fail with these errors:
+// - ESTALE: The snapshot has been deleted.
+// - EIO: The snapshot is broken (some of its saved data is lost), or a brick that is needed for the answer is offline
+//   or has been removed. A brick may be offline for kRestartMs before a request fails.
+// - ENOENT: The name or directory did not exist at the snapshot. An offline brick never causes this error.
 class SnapshotReader {
  public:
-  // The lists of all bricks that are up, merged. EIO: none answers.
+  // Returns the merged snapshot lists of all bricks that are online. Fails with EIO if no brick responds, or if a list
+  // cannot be parsed.
   static Result<SnapshotList> list_snapshots(Topology& topology, Rpc& rpc, const Caller& caller);
 
-  // `list` says whether the snapshot is broken.
+  // `topology` and `rpc` must outlive the reader. `list` is used only to find out whether the snapshot is broken.
   SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList& list, Snapshot snapshot);
 
   const Snapshot& snapshot() const { return snapshot_; }
 
+  // Finds a directory by its id, wherever it was in the tree. This sends a request to every brick.
   Result<SnapshotObject> directory(const Id& id, const Caller& caller) const;
+  // Finds the object that had `name` in `dir`. Fails with ENOTDIR if `dir` is not a directory.
   Result<SnapshotObject> lookup(const SnapshotObject& dir, std::string_view name, const Caller& caller) const;
-  // The names after `after`, which is empty at the start.
+  // Returns the page of entries whose names sort after `after`. Pass an empty string to get the first page.
   Result<SnapshotListing> list(const SnapshotObject& dir, std::string_view after, const Caller& caller) const;
-  // The first half of list(). A page has up to a MiB of names from each brick, and a resolved name takes 450 bytes.
+  // Returns the names for the same page as list(), without resolving them. A page has up to 1 MiB of names from each
+  // brick, and a resolved name takes 450 bytes, so a caller can save memory by resolving a few at a time.
   Result<SnapshotCandidates> candidates(const SnapshotObject& dir, std::string_view after, const Caller& caller) const;
-  // Many names in few requests: one for each, in their order, with the status ENOENT if it led to nothing.
+  // Looks up many names in batches. Returns one result for each name, in the same order. A name that did not exist has
+  // the status ENOENT.
   Result<std::vector<SnapshotName>> resolve(const SnapshotObject& dir, std::span<const std::string> names,
                                             const Caller& caller) const;
-  // What a name leads to, with its attributes. Asks nobody for a file that lay at its authority.
+  // Returns the object that an entry of `dir` refers to, with its attributes. This needs no request for a file that was
+  // stored on the authority of its name.
   Result<SnapshotObject> follow(const SnapshotObject& dir, const SnapshotName& name, const Caller& caller) const;
 
-  Result<SnapshotXattrs> xattrs(const SnapshotObject& object, const Caller& caller) const;  // without voldfs's own
+  // Returns the extended attributes of the object, except for those that voldfs uses internally.
+  Result<SnapshotXattrs> xattrs(const SnapshotObject& object, const Caller& caller) const;
+  // Returns the target of a symbolic link. Fails with EINVAL for any other type of object.
   Result<std::string> readlink(const SnapshotObject& link, const Caller& caller) const;
-  // Short only at the file's end.
+  // Reads the data at `offset` into `into`, and returns the number of bytes. The read is short only at the end of the
+  // file.
   Result<size_t> read(const SnapshotObject& file, uint64_t offset, std::span<std::byte> into,
                       const Caller& caller) const;
-  // The file has only zeros from `offset` up to the result, which is its size if no data follows.
+  // Skips a hole, like lseek(2) with SEEK_DATA. The file contains only zeros from `offset` up to the returned offset,
+  // which is the file's size if no data follows.
   Result<uint64_t> next_data(const SnapshotObject& file, uint64_t offset, const Caller& caller) const;
 
-  // The bricks that have a part in the snapshot and are still in the volume, ascending.
+  // Returns the bricks that took part in the snapshot and are still in the volume, in ascending order.
   std::vector<SubvolumeId> bricks() const;
-  // Any query to one brick, with the errors above. It sets body.snapshot.
+  // Sends any query (wire::SnapshotQuery) about this snapshot to one brick, and translates its error as described
+  // above. It fills in `body.snapshot`. If `data_into` is not empty, it receives the data of the reply.
   Result<wire::Reply> ask(SubvolumeId brick, wire::SnapshotReadBody body, std::string_view name, const Caller& caller,
                           std::span<const std::byte> data = {}, std::span<std::byte> data_into = {}) const;
 
  private:
-  using Copies = std::map<SubvolumeId, Result<wire::SnapshotEntry>>;  // of one directory
+  // What each brick has answered about its copy of one directory.
+  using Copies = std::map<SubvolumeId, Result<wire::SnapshotEntry>>;
 
+  // Maps the error of a request to one that callers expect. ESTALE is passed on only if the snapshot list confirms the
+  // deletion.
   Error translate_error(Error error, const Caller& caller) const;
+  // Like ask(), but sends the query to several bricks in parallel.
   std::vector<Answer> ask_each(const std::vector<SubvolumeId>& ordinals, wire::SnapshotReadBody body,
                                std::string_view name, const Caller& caller) const;
+  // Returns true if `brick` may have stored entries of the directory that has this record.
   bool is_member(const wire::DirRecord& record, SubvolumeId brick) const;
+  // Asks those of `ordinals` that are not in `copies` yet about the directory `id`, and adds their answers.
   void fetch_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies, const Caller& caller) const;
+  // Finds the home of a directory, and merges the attributes of its copies. `copies` contains the answers that the
+  // caller already has. `has_name` says that an entry refers to the directory, in which case a home that has been
+  // removed from the volume means EIO instead of ENOENT.
   Result<SnapshotObject> merge_directory(const Id& id, Copies copies, bool has_name, const Caller& caller) const;
+  // Looks up `names` on one brick, and fills in those that the brick had. The others are left unchanged.
   Result<void> look_up_at(SubvolumeId brick, const Id& dir, std::span<SnapshotName* const> names,
                           const Caller& caller) const;
 
