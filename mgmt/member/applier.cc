@@ -77,14 +77,14 @@ void Applier::publish(bool has_changed) {
 void Applier::record_disks(const std::vector<NewBrick>& bricks) {
   if (bricks.empty()) return;
   const Id me = local_.identity().node;
-  const std::lock_guard lock(disks_mutex_);
+  const MutexLock lock(disks_mutex_);
   for (const NewBrick& brick : bricks) {
     if (brick.disk.has_value() && brick.peer == me) disks_[brick.id] = *brick.disk.held;
   }
 }
 
 std::string Applier::take_disk(const Id& brick) {
-  const std::lock_guard lock(disks_mutex_);
+  const MutexLock lock(disks_mutex_);
   const auto entry = disks_.extract(brick);
   return entry ? entry.mapped() : "";
 }

@@ -2,9 +2,9 @@
 
 #include <atomic>
 #include <map>
-#include <mutex>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "mgmt/member/listeners.h"
 #include "mgmt/member/local_state.h"
 #include "mgmt/raft/consensus.h"
@@ -50,8 +50,8 @@ class Applier : public StateMachine {
   std::atomic<bool> has_replayed_ = false;
   std::atomic<bool> has_cluster_ = false;
 
-  std::mutex disks_mutex_;
-  std::map<Id, std::string> disks_;  // guarded by disks_mutex_; by brick
+  Mutex<LockLevel::kLeaf> disks_mutex_;
+  std::map<Id, std::string> disks_ GUARDED_BY(disks_mutex_);  // by brick
 };
 
 }  // namespace voldfs::mgmt

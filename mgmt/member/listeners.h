@@ -1,9 +1,9 @@
 #pragma once
 
 #include <functional>
-#include <mutex>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "mgmt/state/cluster_state.h"
 
 namespace voldfs::mgmt {
@@ -20,31 +20,32 @@ class Listeners {
 
   // Null removes the callback.
   void set_on_change(OnChange callback) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     on_change_ = std::move(callback);
   }
   void set_on_event(OnEvent callback) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     on_event_ = std::move(callback);
   }
 
   // Runs `publish` and then, if `notify`, the change callback. Both run under the lock, so a thread that has seen the
   // new state cannot remove the callback before it has run.
   void publish_change(const std::function<void()>& publish, bool notify) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     publish();
     if (notify && on_change_) on_change_();
   }
 
   void emit_event(const std::string& type, Json data, bool of_the_state) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (on_event_) on_event_(type, std::move(data), of_the_state);
   }
 
  private:
-  std::mutex mutex_;  // guards all below
-  OnChange on_change_;
-  OnEvent on_event_;
+  // The callbacks and `publish` take their own locks while this one is held.
+  Mutex<LockLevel::kUnordered> mutex_;
+  OnChange on_change_ GUARDED_BY(mutex_);
+  OnEvent on_event_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::mgmt

@@ -32,7 +32,7 @@ Explained<void> LocalState::load() {
   auto identity =
       load_or_make_identity(options_.conf_dir + "/node.json", options_.state_dir + "/node.json", options_.name);
   if (!identity) return explain(identity.error());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   secret_ = *secret;
   tls_ = make_tls(*secret);
   identity_ = *identity;
@@ -49,7 +49,7 @@ Explained<void> LocalState::load() {
 }
 
 std::shared_ptr<const ClusterState> LocalState::state() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return state_;
 }
 
@@ -62,7 +62,7 @@ std::optional<Json> LocalState::result_of(const std::string& command_id) const {
 
 void LocalState::publish(std::shared_ptr<const ClusterState> state) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     state_ = std::move(state);
   }
   changed_.notify_all();
@@ -70,7 +70,7 @@ void LocalState::publish(std::shared_ptr<const ClusterState> state) {
 
 void LocalState::mark_current() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_current_ = true;
   }
   changed_.notify_all();
@@ -78,8 +78,8 @@ void LocalState::mark_current() {
 
 bool LocalState::await(std::chrono::milliseconds timeout,
                        const std::function<bool(const ClusterState&)>& condition) const {
-  std::unique_lock lock(mutex_);
-  return changed_.wait_for(lock, timeout, [&] { return condition(*state_); });
+  MutexLock lock(mutex_);
+  return changed_.wait_for(lock, timeout, [&]() REQUIRES(mutex_) { return condition(*state_); });
 }
 
 void LocalState::await_version(uint64_t version, std::chrono::milliseconds timeout) const {
@@ -97,12 +97,12 @@ std::optional<Json> LocalState::await_result(const Id& command_id, std::chrono::
 }
 
 void LocalState::await_wakeup(std::chrono::milliseconds timeout) const {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   changed_.wait_for(lock, timeout);
 }
 
 Identity LocalState::identity() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return identity_;
 }
 
@@ -119,17 +119,17 @@ Peer LocalState::as_peer(const Identity& identity) const {
 }
 
 std::string LocalState::secret() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return secret_;
 }
 
 std::shared_ptr<const Tls> LocalState::tls() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return tls_;
 }
 
 HttpServer::Credentials LocalState::credentials() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {tls_, api_token(secret_)};
 }
 
@@ -146,18 +146,18 @@ Explained<void> LocalState::write_secret(const std::string& secret) const {
 }
 
 void LocalState::set_identity(Identity identity) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   identity_ = std::move(identity);
 }
 
 Identity LocalState::mark_log_opened() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (identity_.standing == Identity::Standing::kNew) identity_.standing = Identity::Standing::kMember;
   return identity_;
 }
 
 Identity LocalState::mark_log_lost() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const ClusterState& known = *state_;
   size_t others = 0;
   for (const auto& [id, peer] : known.peers) others += id != identity_.node && !known.retired.contains(peer.voter);
@@ -174,7 +174,7 @@ Identity LocalState::mark_log_lost() {
 }
 
 std::optional<Identity> LocalState::refresh_identity() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Peer* me = state_->peer(identity_.node);
   if (state_->cluster != identity_.cluster || !me || me->voter != identity_.voter) return std::nullopt;
   if (state_ == older_than_contacts_.lock()) return std::nullopt;
@@ -192,7 +192,7 @@ std::optional<Identity> LocalState::refresh_identity() {
 }
 
 void LocalState::join_cluster(Identity identity, const std::string& secret) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   identity_ = std::move(identity);
   secret_ = secret;
   tls_ = make_tls(secret);
@@ -200,30 +200,30 @@ void LocalState::join_cluster(Identity identity, const std::string& secret) {
 }
 
 void LocalState::leave_cluster(Identity identity) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   identity_ = std::move(identity);
   state_ = std::make_shared<const ClusterState>();
 }
 
 void LocalState::seed_cluster(Identity identity, ClusterState state, const std::string& command_id) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   identity_ = std::move(identity);
   seed_command_id_ = command_id;
   state_ = std::make_shared<const ClusterState>(std::move(state));
 }
 
 std::string LocalState::seed_command_id() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return seed_command_id_;
 }
 
 void LocalState::clear_seed_command_id() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   seed_command_id_.clear();
 }
 
 std::optional<Endpoint> LocalState::resolve(uint64_t voter) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Peer* const peer = state_->peer_of_voter(voter);
   const auto contact = identity_.contacts.find(voter);
   const bool by_contact = contact != identity_.contacts.end() && (!peer || state_ == older_than_contacts_.lock());
@@ -238,7 +238,7 @@ std::optional<Endpoint> LocalState::resolve(uint64_t voter) const {
 }
 
 Peer LocalState::contact(uint64_t voter) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Peer peer;
   const auto endpoint = identity_.contacts.find(voter);
   const auto port = identity_.contact_api_ports.find(voter);
@@ -251,14 +251,14 @@ Peer LocalState::contact(uint64_t voter) const {
 }
 
 void LocalState::copy_contacts(const Identity& source) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (identity_.voter != source.voter) return;
   identity_.contacts = source.contacts;
   identity_.contact_api_ports = source.contact_api_ports;
 }
 
 void LocalState::adopt_contacts(const Json& peer_state) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // The log may have delivered the same state while the peer was asked. That state must not count as older.
   const bool is_same_incarnation = peer_state.value("incarnation", "") == state_->incarnation.uuid();
   if (is_same_incarnation && peer_state.value("version", uint64_t{0}) <= state_->version) return;
@@ -267,7 +267,7 @@ void LocalState::adopt_contacts(const Json& peer_state) {
 }
 
 Peer LocalState::locate(Peer peer) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = detours_.find(peer.voter);
   if (found == detours_.end() || !is_same_place(peer, found->second.from)) return peer;
   peer.address = found->second.to.address;
@@ -277,7 +277,7 @@ Peer LocalState::locate(Peer peer) const {
 }
 
 std::vector<Detour> LocalState::detours() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<Detour> all;
   all.reserve(detours_.size());
   for (const auto& [voter, detour] : detours_) all.push_back(detour);
@@ -285,12 +285,12 @@ std::vector<Detour> LocalState::detours() const {
 }
 
 void LocalState::add_detour(const Detour& detour) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   detours_[detour.from.voter] = detour;
 }
 
 void LocalState::drop_detour(const Detour& detour) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::erase_if(detours_,
                 [&](const auto& entry) { return entry.second.from == detour.from && entry.second.to == detour.to; });
 }

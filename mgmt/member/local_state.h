@@ -2,15 +2,14 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "mgmt/member/identity.h"
 #include "mgmt/member/node_options.h"
 #include "mgmt/net/http.h"
@@ -125,15 +124,16 @@ class LocalState {
   std::optional<int64_t> loaded_state_written_ms_;  // constant after load()
   std::atomic<bool> is_current_ = false;            // set under mutex_, so that no waiter misses it
 
-  mutable std::mutex mutex_;  // guards all below
-  mutable std::condition_variable changed_;
-  Identity identity_;
-  std::string secret_;
-  std::shared_ptr<const Tls> tls_;  // made from secret_
-  std::shared_ptr<const ClusterState> state_ = std::make_shared<ClusterState>();
-  std::weak_ptr<const ClusterState> older_than_contacts_;  // state_ at the time of adopt_contacts()
-  std::string seed_command_id_;
-  std::map<uint64_t, Detour> detours_;  // by voter
+  // No other lock is taken while this one is held. Its order is not checked, because await() runs a callback under it.
+  mutable Mutex<LockLevel::kUnordered> mutex_;
+  mutable ConditionVariable changed_;
+  Identity identity_ GUARDED_BY(mutex_);
+  std::string secret_ GUARDED_BY(mutex_);
+  std::shared_ptr<const Tls> tls_ GUARDED_BY(mutex_);  // made from secret_
+  std::shared_ptr<const ClusterState> state_ GUARDED_BY(mutex_) = std::make_shared<ClusterState>();
+  std::weak_ptr<const ClusterState> older_than_contacts_ GUARDED_BY(mutex_);  // state_ at the time of adopt_contacts()
+  std::string seed_command_id_ GUARDED_BY(mutex_);
+  std::map<uint64_t, Detour> detours_ GUARDED_BY(mutex_);  // by voter
 };
 
 }  // namespace voldfs::mgmt

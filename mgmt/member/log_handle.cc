@@ -8,7 +8,7 @@
 namespace voldfs::mgmt {
 
 std::shared_ptr<Consensus> LogHandle::get() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return log_;
 }
 
@@ -27,7 +27,7 @@ ConsensusStatus LogHandle::status() const {
 }
 
 std::string LogHandle::trouble() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return trouble_;
 }
 
@@ -57,7 +57,7 @@ bool LogHandle::is_pair_with(const Peer& peer) const {
 }
 
 void LogHandle::set(std::unique_ptr<Consensus> log) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   log_ = std::move(log);
   trouble_.clear();
 }
@@ -65,7 +65,7 @@ void LogHandle::set(std::unique_ptr<Consensus> log) {
 void LogHandle::close() {
   std::shared_ptr<Consensus> closing;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     closing.swap(log_);
   }
   // Every other holder waits for one answer at most.
@@ -73,7 +73,7 @@ void LogHandle::close() {
 }
 
 void LogHandle::set_trouble(std::string trouble) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   trouble_ = std::move(trouble);
 }
 

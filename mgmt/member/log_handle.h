@@ -1,9 +1,9 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "mgmt/member/local_state.h"
 #include "mgmt/raft/consensus.h"
 
@@ -46,9 +46,9 @@ class LogHandle {
 
  private:
   const LocalState& local_;
-  mutable std::mutex mutex_;  // guards all below
-  std::shared_ptr<Consensus> log_;
-  std::string trouble_;
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::shared_ptr<Consensus> log_ GUARDED_BY(mutex_);
+  std::string trouble_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::mgmt

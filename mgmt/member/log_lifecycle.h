@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "mgmt/member/applier.h"
 #include "mgmt/member/listeners.h"
 #include "mgmt/member/local_state.h"
@@ -29,7 +30,7 @@ namespace voldfs::mgmt {
 // decision must still hold during the transition takes the lock first and passes it in. The other methods take it.
 class LogLifecycle {
  public:
-  using Lock = std::unique_lock<std::mutex>;
+  using Lock = std::unique_lock<NativeMutex<LockLevel::kUnordered>>;
 
   LogLifecycle(LocalState& local, Listeners& listeners, Applier& applier, LogHandle& log)
       : local_(local), listeners_(listeners), applier_(applier), log_(log) {}
@@ -74,7 +75,9 @@ class LogLifecycle {
   Applier& applier_;
   LogHandle& log_;
 
-  std::mutex transition_mutex_;  // guards all below
+  // Guards the members below. Any other lock of the node may be taken while it is held. The members have no GUARDED_BY,
+  // because the thread safety analysis cannot follow a Lock that is returned to the caller.
+  Mutex<LockLevel::kUnordered> transition_mutex_;
   ino_t directory_inode_ = 0;
   ForeignHands directory_watch_;
 };

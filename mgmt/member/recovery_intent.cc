@@ -27,22 +27,22 @@ void RecoveryIntent::remove() {
 }
 
 bool RecoveryIntent::exists() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return !record_.is_null();
 }
 
 uint64_t RecoveryIntent::voter() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return record_.value("voter", uint64_t{0});
 }
 
 Json RecoveryIntent::command() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return record_.at("command");
 }
 
 void RecoveryIntent::set(Json record) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   record_ = std::move(record);
 }
 

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <mutex>
 #include <string>
 
+#include "brick/base/mutex.h"
 #include "mgmt/state/cluster_state.h"
 
 namespace voldfs::mgmt {
@@ -30,8 +30,8 @@ class RecoveryIntent {
   void set(Json record);
 
   const std::string path_;
-  mutable std::mutex mutex_;
-  Json record_;  // guarded by mutex_; null: there is none
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  Json record_ GUARDED_BY(mutex_);  // Null if no recovery is in progress.
 };
 
 }  // namespace voldfs::mgmt
