@@ -32,28 +32,31 @@
 // voldmgmt: the management daemon of a node. Bricks that it started outlive it, however it ends.
 
 DEFINE_string(listen, "",
-              "IP address and port of the HTTP API, as ADDRESS:PORT. Peers and clients reach this node at that "
-              "address. Empty: the address and port that the cluster has for this node. A new node uses the source "
-              "address of the default route, and port 24107");
-DEFINE_int32(raft_port, 0, "Port of the replicated log, on the same address. 0: one below the API's port");
-DEFINE_int32(brick_port_first, voldfs::kBrickPortFirst, "Lowest port for new bricks of this node");
+              "IP address and port of the HTTP API, as ADDRESS:PORT. Clients and other servers reach this server at "
+              "that address. If empty, the address and port recorded in the cluster are used. A new server uses the "
+              "source address of its default route, and port 24107");
+DEFINE_int32(raft_port, 0,
+             "Port of the replicated cluster log (Raft), on the same address. 0 means the API port minus 1");
+DEFINE_int32(brick_port_first, voldfs::kBrickPortFirst, "Lowest port for new bricks on this server");
 DEFINE_int32(map_port, voldfs::kMapPort,
-             "Port on which the bricks of this node serve their volumes' maps. This daemon serves the maps of all "
-             "volumes on the next port. 0: neither");
+             "Port on which the bricks of this server provide their volume's configuration to mounts. This daemon "
+             "provides the configuration of all volumes on the next port. 0 disables both");
 DEFINE_bool(all_addresses, true,
-            "Serve mounts on all addresses of this host. The API and the replicated log use only the --listen address");
+            "Serve mounts on all addresses of this server. The API and the cluster log use only the --listen address");
 DEFINE_string(name, "",
-              "Name of this node, the HOST in HOST:/PATH. Empty: the host name, or the address if that is in "
-              "127.0.0.0/8");
-DEFINE_string(state_dir, "/var/lib/voldfs", "Directory for the replicated log and the files derived from it");
-DEFINE_string(conf_dir, "/etc/voldfs", "Directory for the node's identity, the cluster's secret and bricks' flags");
+              "Name of this server, which is the HOST in HOST:/PATH. If empty, the host name is used, or the address "
+              "if it is in 127.0.0.0/8");
+DEFINE_string(state_dir, "/var/lib/voldfs", "Directory for the cluster log and the files derived from it");
+DEFINE_string(conf_dir, "/etc/voldfs",
+              "Directory for the server's identity, the cluster's secret and the flag files of the bricks");
 DEFINE_string(run_dir, "/run/voldfs", "Directory for the control socket, voldmgmt.socket");
 DEFINE_string(log_dir, "/var/log/voldfs", "Directory for the logs of bricks that run without systemd");
-DEFINE_string(voldbrick, "", "Program that serves a brick. Empty: voldbrick in the directory of this program");
+DEFINE_string(voldbrick, "",
+              "Program that serves a brick. If empty, the voldbrick in the same directory as this program is used");
 DEFINE_string(brick_manager, "auto",
               "How bricks are started: systemd (as voldbrick@ID.service), fork (each in its own session), or auto "
-              "(systemd if it runs this daemon)");
-DEFINE_int32(voter_lost_s, 600, "Seconds after which a standby replaces a silent voter, 1 to 604800");
+              "(systemd if this daemon runs under systemd)");
+DEFINE_int32(voter_lost_s, 600, "Seconds after which a standby replaces a voter that does not respond, 1 to 604800");
 DEFINE_int32(election_ms, 1000, "Milliseconds without a leader before an election starts, 100 to 60000");
 
 static bool valid_port(const char*, int32_t value) { return value >= 0 && value <= 65535; }
@@ -81,7 +84,7 @@ mgmt::KnownPlace own_place() {
   if (is_missing()) {
     spdlog::warn("address_missing known={} next=\"waits {} s for it, then takes that of the default route\"",
                  place.address, kAddressWait.count());
-    ::sd_notify(0, ("STATUS=Waits for the address " + place.address + ", at which this node is known.").c_str());
+    ::sd_notify(0, ("STATUS=Waiting for this server's address " + place.address + " to be configured.").c_str());
   }
   while (is_missing() && std::chrono::steady_clock::now() < deadline)
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
@@ -93,7 +96,7 @@ mgmt::KnownPlace own_place() {
 void normalize_directory(const char* flag, std::string& directory) {
   directory = absolute_path(directory);
   if (directory.empty() || !fits_flag_file(directory))
-    exit_for_wrong_flags(std::string("--") + flag + " must name a directory, without a line break in its path.");
+    exit_for_wrong_flags(std::string("--") + flag + " must be a directory path without line breaks.");
   if (struct stat found{}; ::stat(directory.c_str(), &found) == 0 && !S_ISDIR(found.st_mode))
     exit_for_wrong_flags(std::string("--") + flag + ": " + quote_for_message(directory) + " is not a directory.");
 }
@@ -102,7 +105,7 @@ std::string control_socket() { return FLAGS_run_dir + "/voldmgmt.socket"; }
 
 void check_run_dir() {
   if (control_socket().size() >= sizeof sockaddr_un::sun_path)
-    exit_for_wrong_flags("--run_dir is too long: the path of a socket has at most 107 bytes.");
+    exit_for_wrong_flags("--run_dir is too long. The path of a socket can have at most 107 bytes.");
   // The sockets of bricks lie there, and maps name them.
   if (!is_utf8(FLAGS_run_dir))
     exit_for_wrong_flags("--run_dir: " + quote_for_message(FLAGS_run_dir) + " is not UTF-8.");
@@ -116,7 +119,9 @@ Explained<mgmt::NodeOptions> node_options() {
   if (FLAGS_listen.empty()) {
     const auto [address, api_port, raft_port] = own_place();
     if (address.empty())
-      return explain("This host has no default route that would tell its address: say --listen=ADDRESS:24107.");
+      return explain(
+          "Cannot determine the address of this server, because it has no default route. Specify "
+          "--listen=ADDRESS:24107.");
     FLAGS_listen = (address.find(':') == std::string::npos ? address : "[" + address + "]") + ":" +
                    std::to_string(api_port ? api_port : kApiPort);
     if (!FLAGS_raft_port) FLAGS_raft_port = raft_port;
@@ -124,7 +129,7 @@ Explained<mgmt::NodeOptions> node_options() {
   const auto listen = parse_endpoint(FLAGS_listen);
   if (!listen || listen->port < 2)
     exit_for_wrong_flags("--listen=" + FLAGS_listen +
-                         " is not ADDRESS:PORT, as in 192.0.2.1:24107, with a port from 2 to 65535.");
+                         " is invalid. Use ADDRESS:PORT with a port from 2 to 65535, such as 192.0.2.1:24107.");
   // Addresses are compared as text, so the spelling that the cluster has for this node stays.
   const std::string stored = mgmt::known_place(FLAGS_conf_dir + "/node.json", FLAGS_state_dir + "/node.json").address;
   options.address = canonical_host(stored) == canonical_host(listen->host) ? stored : canonical_host(listen->host);
@@ -135,16 +140,16 @@ Explained<mgmt::NodeOptions> node_options() {
   options.brick_port_first = static_cast<uint16_t>(FLAGS_brick_port_first);
   options.map_port = static_cast<uint16_t>(FLAGS_map_port);
   options.all_addresses = FLAGS_all_addresses && !options.address.starts_with("127.") && options.address != "::1";
-  if (options.raft_port == options.api_port) exit_for_wrong_flags("--listen and --raft_port name the same port.");
+  if (options.raft_port == options.api_port) exit_for_wrong_flags("--listen and --raft_port must use different ports.");
   options.election_ms = static_cast<uint32_t>(FLAGS_election_ms);
   options.voter_lost_ms = static_cast<uint32_t>(FLAGS_voter_lost_s) * 1000;
   char host[HOST_NAME_MAX + 1] = {};
   ::gethostname(host, sizeof host - 1);
   options.name = !FLAGS_name.empty() ? FLAGS_name : options.address.starts_with("127.") ? options.address : host;
   if (!FLAGS_name.empty() && !mgmt::valid_name(FLAGS_name))
-    exit_for_wrong_flags("--name: " + quote_for_message(FLAGS_name) + " is not a valid name for a node.");
+    exit_for_wrong_flags("--name: " + quote_for_message(FLAGS_name) + " is not a valid server name.");
   if (!mgmt::valid_name(options.name))
-    return explain("\"" + options.name + "\" is not a valid name for a node: say --name=NAME.");
+    return explain("\"" + options.name + "\" is not a valid server name. Specify --name=NAME.");
   return options;
 }
 
@@ -169,7 +174,8 @@ mgmt::Supervisor::Options supervisor_options() {
 Explained<unique_fd> lock_state(const std::string& directory) {
   if (auto made = mgmt::make_directories(directory, 0700); !made) return explain(made.error());
   unique_fd fd(::open((directory + "/lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-  if (!fd || ::flock(fd.get(), LOCK_EX | LOCK_NB) != 0) return explain("Another voldmgmt uses " + directory + ".");
+  if (!fd || ::flock(fd.get(), LOCK_EX | LOCK_NB) != 0)
+    return explain("Another voldmgmt is already using " + directory + ".");
   return fd;
 }
 
@@ -179,10 +185,11 @@ std::unique_ptr<mgmt::MapService> serve_maps(const mgmt::Node& node, mgmt::Claim
   const uint16_t port = daemon_map_port(options.map_port);
   if (port == 0) return nullptr;
   const bool is_reserved = port == options.api_port || port == options.raft_port || port == options.brick_port_first;
-  auto service = is_reserved ? explain("This node has another use for that port. Give another --map_port.")
-                             : mgmt::MapService::start(options.address, port, options.all_addresses,
-                                                       [&node] { return node.state(); },
-                                                       std::bind_front(&mgmt::ClaimLimits::raise, &claim_limits));
+  auto service =
+      is_reserved ? explain("This server already uses that port for another purpose. Specify a different --map_port.")
+                  : mgmt::MapService::start(
+                        options.address, port, options.all_addresses, [&node] { return node.state(); },
+                        std::bind_front(&mgmt::ClaimLimits::raise, &claim_limits));
   if (service) return std::move(*service);
   spdlog::warn("maps_not_served port={} reason=\"{}\"", port, service.error());
   return nullptr;
@@ -233,9 +240,9 @@ Explained<void> serve(const mgmt::NodeOptions& options, const sigset_t& ends) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  parse_command_line("the management daemon of a node.\n  voldmgmt [--listen=ADDRESS:PORT]", &argc, &argv);
+  parse_command_line("the management daemon of a voldfs server.\n  voldmgmt [--listen=ADDRESS:PORT]", &argc, &argv);
   if (argc > 1) {
-    std::fprintf(stderr, "voldmgmt: \"%s\" was not understood; see voldmgmt --help.\n", argv[1]);
+    std::fprintf(stderr, "voldmgmt: unexpected argument \"%s\"; see voldmgmt --help.\n", argv[1]);
     return kExitWrongFlags;
   }
   normalize_directory("state_dir", FLAGS_state_dir);

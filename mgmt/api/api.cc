@@ -98,8 +98,8 @@ HttpReply Api::handle(const HttpRequest& http) try {
     is_known_path = true;
     if (http.method == route.method) return serve(route, request);
   }
-  return is_known_path ? error_reply(405, "There is no " + http.method + " of " + http.path + ".")
-                       : error_reply(404, "There is nothing at " + http.path + ".");
+  return is_known_path ? error_reply(405, "The method " + http.method + " is not allowed for " + http.path + ".")
+                       : error_reply(404, "The API has no path " + http.path + ".");
 } catch (const std::exception& error) {
   return error_reply(400, "The request is malformed: " + cause_of(error) + ".");
 }
@@ -107,10 +107,10 @@ HttpReply Api::handle(const HttpRequest& http) try {
 HttpReply Api::serve(const Route& route, ApiRequest& request) {
   const HttpRequest& http = request.http;
   if (route.access == Access::kAdmin && !http.local && !http.node)
-    return error_reply(403, "This is for root on a node, over " + node_.options().run_dir +
-                                "/voldmgmt.socket, and for who has the cluster's secret: voldctl --remote-host.");
+    return error_reply(403, "This request requires root access to " + node_.options().run_dir +
+                                "/voldmgmt.socket on a server, or the cluster's secret (voldctl --remote-host).");
   if (route.access == Access::kNodes && !http.node)
-    return error_reply(403, "This is for nodes of the cluster among themselves.");
+    return error_reply(403, "Only the servers of the cluster may send this request.");
   if (http.method == "POST") {
     const JsonLimits& limits = body_limits(route.path);
     auto body = parse_json(http.body, limits, "The request's body");

@@ -59,7 +59,7 @@ Explained<void> take_answers(const ClusterState& state, const NodeAnswers& answe
   for (const auto& [id, answer] : answers) {
     if (std::ranges::count(command.bricks, id, &NewBrick::peer) == 0) continue;
     const std::string& name = state.peer(id)->name;
-    if (!answer) refuse("Peer " + name + ", which is to hold a brick, does not answer. Nothing was changed.");
+    if (!answer) refuse("Peer " + name + " does not respond, so its brick cannot be created. Nothing was changed.");
     if (!answer) continue;
     if (answer->contains("error")) refuse("On " + name + ": " + answer->value("error", ""));
     for (const Json& refusal : answer->value("refusals", Json::array()))
@@ -104,9 +104,10 @@ std::vector<std::string> advise_on_new_bricks(const std::vector<std::string>& pa
   std::vector<std::string> advice;
   for (const std::string& path : paths) {
     if (!is_root_intended && is_on_root_file_system(path))
-      advice.push_back("Brick " + path +
-                       " is on the root file system, which the volume's files can fill. If its disk was not mounted, "
-                       "mount that at another path, and move the brick there with voldctl volume replace-brick.");
+      advice.push_back(
+          "Brick " + path +
+          " is on the root file system, which the volume could fill up. If you forgot to mount its disk, mount the "
+          "disk at another path and move the brick there with `voldctl volume replace-brick`.");
     if (lacks_acls(path)) advice.push_back("Brick " + path + ": its file system " + acls.lack + ". " + acls.remedy);
   }
   return advice;
@@ -140,8 +141,9 @@ std::vector<std::string> check_empty(const std::vector<std::string>& paths) {
   std::vector<std::string> refusals;
   for (const std::string& path : paths) {
     if (::access(path.c_str(), F_OK) == 0 && holds_files(path))
-      refusals.push_back("Brick " + path +
-                         ": it is not empty. Add an empty directory, and copy the files in through a mount.");
+      refusals.push_back(
+          "Brick " + path +
+          ": the directory is not empty. Add an empty directory instead, and copy the files in through a mount.");
   }
   return refusals;
 }
@@ -211,7 +213,8 @@ Explained<Json> propose_volume(Proposal& proposal, auto command) {
     if (fit) return explain(taken.error());
     return explain(
         fit.error() +
-        " Only one GlusterFS brick of each set is cleaned and adopted. Name new, empty directories beside it, and keep the other GlusterFS bricks as they are until the heal has ended.");
+        " Clean and adopt only one GlusterFS brick of each replica set. Specify new, empty directories for the "
+        "other replicas, and leave the other GlusterFS bricks unchanged until the heal has finished.");
   }
   if (auto fit = check_sets(proposal, **volume, proposal.force(), command); !fit) return explain(fit.error());
   note_advice(proposal, answers);
@@ -236,8 +239,8 @@ Explained<void> plan_bricks(const ClusterState& state, const std::vector<std::st
     if (!peer) {
       std::string names;
       for (const auto& [id, each] : state.peers) names += (names.empty() ? "" : ", ") + each.name;
-      return explain("Host " + spec->host + " is not a peer of this cluster, which has " + names +
-                     ". To take it in: voldctl peer probe " + spec->host + ".");
+      return explain("Host " + spec->host + " is not a peer of this cluster (its peers are " + names +
+                     "). To add it, run: voldctl peer probe " + spec->host + ".");
     }
     command.bricks.push_back({Id::random(), peer->id, spec->path});
   }
@@ -249,12 +252,12 @@ Explained<BrickInstance> instance_named(const Volume& volume, const std::string&
     if (names_brick(text, brick.node, brick.host, brick.path)) return brick;
   }
   return explain("Volume " + volume.map.name + " has no brick " + quote_for_message(text) +
-                 ". To list its bricks: voldctl volume info " + volume.map.name + ".");
+                 ". To list its bricks, run: voldctl volume info " + volume.map.name + ".");
 }
 
 Explained<Json> VolumeCreate::propose(Proposal& proposal) {
   if (proposal.request.replica.value_or(1) == 1) return propose_volume(proposal, VolumeCreate{});
-  return explain("Nothing was changed: the command for a volume with replicas is volume-create-replicated.");
+  return explain("Nothing was changed: use the command volume-create-replicated to create a volume with replicas.");
 }
 
 Explained<Json> VolumeCreateReplicated::propose(Proposal& proposal) {
@@ -299,7 +302,7 @@ Explained<Json> SetWeight::propose(Proposal& proposal) {
     const auto named = instance_named(*proposal.volume, text);
     if (!named) return explain(named.error());
     if (!command.weights.emplace(named->brick_id.uuid(), weight).second)
-      return explain("Brick " + text + " was named twice.");
+      return explain("Brick " + text + " was specified twice.");
   }
   const auto after = proposal.dry_run(command);
   if (!after) return explain(after.error());
@@ -318,10 +321,9 @@ Explained<NodeAnswers> validate(Proposal& proposal, const Volume& after, bool fo
   }
   for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
     if (answer && answer->value("epoch", 0U) > before.map.newest_layout().epoch())
-      return explain(
-          "Nothing was changed: a brick on " + proposal.state->peer(id)->name +
-          " knows of bricks or weights of volume " + before.map.name +
-          " that this node does not. If an older backup was restored, restore it again now; otherwise try again.");
+      return explain("Nothing was changed: a brick on " + proposal.state->peer(id)->name +
+                     " has a newer list of the bricks and weights of volume " + before.map.name +
+                     " than this server has. If you restored an old backup, restore it again. Otherwise, try again.");
   }
   return answers;
 }

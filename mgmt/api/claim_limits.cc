@@ -25,11 +25,12 @@ Explained<uint64_t> ClaimLimits::raise(const Volume& volume, const MapService::C
   const dht::VolumeMap& map = volume.map;
   const std::string directory = kClaimsDirectoryOption.in(map.options);
   if (!admits_client(map, limit.client))
-    return explain("The address " + limit.client + " is not admitted by auth.allow and auth.reject.");
-  if (directory.empty()) return explain("Volume " + map.name + " has no " + kClaimsDirectoryOption.key + ".");
+    return explain("The address " + limit.client + " is not allowed by auth.allow and auth.reject.");
+  if (directory.empty())
+    return explain("Volume " + map.name + " does not have the option " + kClaimsDirectoryOption.key + " set.");
   if (!wire::check_name(limit.name) || !is_utf8(limit.name))
     return explain(quote_for_message(limit.name) + " is not the name of a directory in " + directory + ".");
-  if (!slots_.try_acquire()) return explain("The limits of other claims are being set. Try again in a moment.");
+  if (!slots_.try_acquire()) return explain("The quotas of other claims are being set. Try again in a moment.");
   struct Slot {
     decltype(slots_)& slots;
     ~Slot() { slots.release(); }
@@ -41,7 +42,7 @@ Explained<uint64_t> ClaimLimits::raise(const Volume& volume, const MapService::C
   if (!result.value("ok", false)) return explain(result.value("error", "The limit was refused."));
   return result.value("map_version", uint64_t{0});
 } catch (const std::exception& error) {
-  return explain("The request has failed: " + cause_of(error) + ".");
+  return explain("The request failed: " + cause_of(error) + ".");
 }
 
 }  // namespace voldfs::mgmt

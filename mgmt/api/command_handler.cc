@@ -75,7 +75,7 @@ Json CommandHandler::execute(const Json& command) {
   // voldctl before 0.5.0 knows this refusal by its first four words.
   if (!planner) return refused("There is no command \"" + op + "\".", {{"code", kUnknownCommand}});
   if (!slots_.try_acquire_for(kSlotTimeout))
-    return refused_command("Too many changes at once on this node. Nothing was changed; try again in a moment.");
+    return refused_command("Nothing was changed: this server is processing too many changes. Try again in a moment.");
   struct Slot {
     decltype(slots_)& slots;
     ~Slot() { slots.release(); }

@@ -49,14 +49,16 @@ Json commit_keeping_port(Node& node, const ReplaceReplica& replacement, const st
     result = node.commit(entries.back());
     if (!result.value("ok", false))
       result["error"] =
-          "The old replica has left, and the brick stays down until this command succeeds. Its second step: " +
+          "The old replica was removed, but the new one could not be added. The brick stays offline until you "
+          "repeat this command successfully. The error was: " +
           result.value("error", "");
   }
   // An earlier try of the same command may have overtaken this one.
   if (auto done = node.result_of(id); done && done->value("ok", false)) result = std::move(*done);
   if (const auto given = port_of_successor(*node.state(), replacement); given && *given != port)
     result["notes"].push_back(fmt::format(
-        "The brick cannot keep port {}, which is in use or outside its node's range. Open port {} in the firewall.",
+        "The brick cannot keep port {}, which is in use or outside the server's port range. Open port {} in the "
+        "firewall.",
         port, *given));
   return result;
 }

@@ -50,11 +50,11 @@ void note_access_changes(const OptionValues& before, const OptionValues& after, 
   const OptionKeys rules = access_rules(after);
   for (const std::string& key : access_rules(before)) {
     if (std::ranges::count(rules, key) == 0 && std::ranges::count(keys, key) == 0)
-      notes.push_back(fmt::format("This lifts the access rule {} {}.", key, before.at(key)));
+      notes.push_back(fmt::format("This removes the access rule {} {}.", key, before.at(key)));
   }
   if (kEncryptionOption.in(after) == EncryptionChoice::kRequired &&
       kEncryptionOption.in(before) != EncryptionChoice::kRequired)
-    notes.emplace_back("Encryption is required now, which locks out programs that cannot encrypt.");
+    notes.emplace_back("Encryption is required, so old bricks and mounts that do not support TLS cannot connect.");
 }
 
 // Several options make the lock timeout, so it may not be what the user expects.
@@ -66,7 +66,7 @@ void note_lock_timeout(const OptionValues& before, const OptionValues& after, co
   };
   const bool is_plain = std::ranges::count(keys, own) != 0 && option_value(after, own) == seconds;
   if (!is_plain && (std::ranges::any_of(keys, is_part) || seconds != value_in_effect(before, own)))
-    notes.push_back(fmt::format("A silent mount keeps its locks for {} s ({}).", seconds, own));
+    notes.push_back(fmt::format("A mount that stops responding keeps its locks for {} s ({}).", seconds, own));
 }
 
 // voldctl changes the quotas first, and the option only remembers how the limit was written.
@@ -74,12 +74,14 @@ Explained<void> check_soft_limit(const Volume& volume, const OptionValues& chang
   const auto limit = changes.find(kSoftLimitKey);
   const QuotaTable& quotas = volume.map.quotas;
   if (limit == changes.end() || !quotas.enabled || parse_soft_limit(limit->second) == quotas.soft_percent) return {};
-  return explain(fmt::format("Use `voldctl volume quota {} default-soft-limit`.", volume.map.name));
+  return explain(
+      fmt::format("Use `voldctl volume quota {} default-soft-limit` to change this option.", volume.map.name));
 }
 
 auto snapshots_stay_on() {
-  return explain(fmt::format("{} cannot be turned off. To end their cost, delete all snapshots and reset {}.",
-                             kSnapshotsOption, kSnapshotKeepOption));
+  return explain(
+      fmt::format("{} cannot be disabled. To remove the overhead of snapshots, delete all of them and reset {}.",
+                  kSnapshotsOption, kSnapshotKeepOption));
 }
 
 // Only EnableSnapshots turns them on, because it also makes the servers' key.
@@ -87,10 +89,10 @@ Explained<void> check_snapshot_options(const Volume& volume, const OptionValues&
   const std::optional<bool> wanted = kHasSnapshotsOption.stored(changes);
   if (kHasSnapshotsOption.in(volume.map.options)) return wanted == false ? snapshots_stay_on() : Explained<void>();
   if (wanted != true && option_value(changes, kSnapshotKeepOption) == kScheduleOption.default_value) return {};
-  return explain(
-      fmt::format("Snapshots are turned on by `voldctl snapshot create NAME {0}`, or by "
-                  "`voldctl snapshot config {0} keep SCHEDULE`.",
-                  volume.map.name));
+  return explain(fmt::format(
+      "Snapshots are not enabled for this volume. To enable them, run `voldctl snapshot create NAME {0}` or "
+      "`voldctl snapshot config {0} keep SCHEDULE`.",
+      volume.map.name));
 }
 
 // Commits the oldest form of command that can carry `changes`. Fails if a peer does not know that form, or if a running
@@ -148,7 +150,7 @@ Explained<Json> VolumeReset::propose(Proposal& proposal) {
   if (target && kHasSnapshotsOption.in(target->map.options)) {
     if (std::ranges::count(named, kSnapshotsOption) != 0) return snapshots_stay_on();
     if (named.empty() && option_value(target->map.options, kSnapshotKeepOption) != kScheduleOption.default_value)
-      proposal.notes.emplace_back("This ends the schedule of snapshots. Those that exist stay.");
+      proposal.notes.emplace_back("This disables the snapshot schedule. Existing snapshots are kept.");
   }
   if (target) add_twins(named, target->map.options);
   return propose_options<VolumeReset, OptionsReset>(proposal, named, named);

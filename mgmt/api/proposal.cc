@@ -8,6 +8,12 @@ namespace voldfs::mgmt {
 
 constexpr uint32_t kAskVolumeMs = 3000, kAskReleasesMs = 1000;
 
+// Names the releases whose voldmgmt does not support commands of `format`. The first two releases share a number.
+static std::string releases_without(uint32_t format) {
+  if (format >= kFormatOfNesting) return "a release older than 0.4.0";
+  return format == kFormatOfQuotas ? "a release older than 0.3.0" : "the first release of voldfs";
+}
+
 void Proposal::ask_volume() { live = ask_bricks(contacts_of(*volume), kAskVolumeMs); }
 
 VolumeChange Proposal::change() const {
@@ -26,9 +32,10 @@ bool Proposal::runs_older_programs() const {
 Explained<void> Proposal::check_peers_know(uint32_t format) const {
   const std::string older = state->commands_format < format ? node.peers().find_older_than(format) : "";
   if (older.empty()) return {};
-  return explain("Nothing was changed: peer " + older +
-                 " runs an older voldmgmt, or does not answer. All peers must confirm that they know this change. "
-                 "Update voldmgmt there, or start it.");
+  return explain(
+      "Nothing was changed: peer " + older +
+      " does not respond, or runs a release that is too old for this change. Start voldmgmt on that peer, or "
+      "update voldfs there.");
 }
 
 Explained<VolumePtr> Proposal::dry_run(const Json& entry) const {
@@ -42,7 +49,7 @@ Explained<void> Proposal::check_limits(const Json& entry) {
   const uint32_t format = trial.commands_format;
   if (!trial.apply(entry).value("ok", false)) return {};
   if (trial.commands_format > format && runs_older_programs())
-    notes.emplace_back("From now on, an older voldmgmt cannot join this cluster.");
+    notes.push_back("Servers running " + releases_without(trial.commands_format) + " can no longer join this cluster.");
   return mgmt::check_limits(trial, entry);
 }
 

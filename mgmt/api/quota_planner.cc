@@ -17,18 +17,18 @@ Explained<void> check_not_nested(QuotaBricks& bricks, const std::string& path, c
     if (quota.directory != kRootId) others.push_back(quota.directory);
   if (directory == kRootId || std::ranges::count(others, directory) != 0) return {};
   const auto refuse = [&](const char* relation, const std::string& other) {
-    return explain(fmt::format("{} {} the quota of {}. This volume's quotas nest only after: {}",
+    return explain(fmt::format("{} {} {}, which has a quota. To allow nested quotas on this volume, run: {}",
                                quote_for_message(path), relation, quote_for_message(other),
                                quota_upgrade_command(bricks.map().name)));
   };
   if (const auto above = std::ranges::find_first_of(way, others); above != way.end())
-    return refuse("lies in", locate_directories(bricks, {*above}).at(*above).path);
+    return refuse("is inside", locate_directories(bricks, {*above}).at(*above).path);
   if (locate_directories(bricks, {directory}).at(directory).subdirectories == 0 && bricks.silent().empty()) return {};
   for (const auto& [id, place] : locate_directories(bricks, others)) {
     if (place.is_removed) continue;
     if (std::ranges::count(place.ancestors, directory) != 0) return refuse("contains", place.path);
     if (!place.path.starts_with('/') && !bricks.silent().empty())
-      return explain(quote_for_message(path) + " may contain another quota. " + bricks.silence());
+      return explain(quote_for_message(path) + " may contain a directory that has a quota. " + bricks.silence());
   }
   return {};
 }
@@ -58,9 +58,10 @@ Explained<void> check_all_know_nesting(Proposal& proposal) {
   for (const BrickInstance& brick : instances_of(map)) {
     const status::Brick& live = proposal.live.of(brick.id);
     if (live.online && live.version.has_value()) continue;
-    return explain(fmt::format("Nothing was changed: brick {} {}", name_of(brick),
-                               live.online ? "runs an older voldbrick. Update voldfs there, and restart the brick."
-                                           : "does not answer, and may run an older voldbrick. Bring it back first."));
+    return explain(
+        fmt::format("Nothing was changed: brick {} {}", name_of(brick),
+                    live.online ? "runs a release older than 0.4.0. Update voldfs on its server, and restart the brick."
+                                : "does not respond, so its release cannot be checked. Bring it online first."));
   }
   return {};
 }
@@ -74,8 +75,8 @@ Explained<void> choose_quota_rules(Proposal& proposal, ChangeQuota& command) {
   if (known) command.nests = true;
   if (known || upgrades) return known;
   proposal.notes.push_back(
-      "A server runs an older release, or does not answer. So these quotas do not nest, and count holes. "
-      "When all servers are updated: " +
+      "A server does not respond or runs a release older than 0.4.0, so quotas cannot be nested, and holes in "
+      "sparse files count as used space. When all servers are updated and online, run: " +
       quota_upgrade_command(command.volume));
   return {};
 }
@@ -94,7 +95,9 @@ Explained<Json> ChangeQuota::propose(Proposal& proposal) {
   if (auto chosen = choose_quota_rules(proposal, command); !chosen) return explain(chosen.error());
   // Only these two may lock older programs out.
   if ((enables || command.action == QuotaAction::kUpgrade) && proposal.runs_older_programs())
-    proposal.notes.emplace_back("From now on, an older voldbrick cannot serve this volume.");
+    proposal.notes.push_back(
+        fmt::format("Bricks running a release older than {} can no longer serve this volume.",
+                    command.nests.value_or(false) || proposal.volume->map.quotas.nests ? "0.4.0" : "0.3.0"));
   return proposal.commit_within_limits(proposal.entry(command));
 }
 

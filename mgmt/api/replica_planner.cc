@@ -23,7 +23,8 @@ constexpr int64_t kUnmountMs = 2'000;
 constexpr std::chrono::milliseconds kUnmountPoll{100};
 constexpr int kTryPortMs = 1'000;
 constexpr const char* kKeepItsDisk =
-    "Keep the files on that brick's disk. Its set has damage, and they may be the only sound copies.";
+    "Do not erase the disk of that brick. Its replica set has damaged files, and the disk may contain their "
+    "only intact copies.";
 
 // Renews `live` while it waits.
 Explained<void> check_unmounted(Proposal& proposal) {
@@ -32,8 +33,9 @@ Explained<void> check_unmounted(Proposal& proposal) {
     if (mounts.empty()) return {};
     if (boottime_ms() >= until)
       return explain(fmt::format(
-          "Nothing was changed: volume {} is mounted on {}. Unmount it everywhere for the switch between plain and "
-          "replicated bricks, and give the command again. A mount that has died counts for 20 s.",
+          "Nothing was changed: volume {} is mounted on {}. Converting between plain and replicated bricks "
+          "requires that you unmount it everywhere. Then run the command again. A mount that has crashed still "
+          "counts for 20 s.",
           proposal.volume->map.name, mounts));
     std::this_thread::sleep_for(kUnmountPoll);
   }
@@ -42,9 +44,9 @@ Explained<void> check_unmounted(Proposal& proposal) {
 Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntry& brick, const SetStatus& set) {
   if (set.has_current_primary()) return {};
   return explain(fmt::format(
-      "Nothing was changed: the replica set of {} has no primary with a majority, so nobody knows which copy is "
-      "current. Bring its replicas back. If they are lost, promote the one that is left: voldctl volume promote {} "
-      "HOST:/PATH force.",
+      "Nothing was changed: the replica set of {} has no primary with a quorum, so it is unknown which copy is "
+      "current. Bring its replicas back online. If they are permanently lost, promote the remaining one: "
+      "voldctl volume promote {} HOST:/PATH force.",
       name_of(brick), volume.map.name));
 }
 
@@ -52,34 +54,37 @@ Explained<void> check_no_last_copy(const Volume& volume, const SetStatus& set, c
                                    const std::vector<Id>& leaving = {}) {
   if (set.may_have_only_sound_copy(replica.id, leaving))
     return explain(fmt::format(
-        "Nothing was changed: brick {0} may have the only sound copy of a file, because the other copies are tied or "
-        "damaged. This lists them: voldctl volume quarantine {1}. Wait for their repair, or settle a tie: voldctl "
-        "volume heal {1} verify source HOST:/PATH.",
+        "Nothing was changed: brick {0} may have the only intact copy of a file, because the other copies are "
+        "damaged or disagree. To list these files, run `voldctl volume quarantine {1}`. Wait until they are "
+        "repaired, or choose the correct copy with `voldctl volume heal {1} verify source HOST:/PATH`.",
         name_of(replica), volume.map.name));
   if (const status::Replica own = set.report(replica.id); own.quarantine->last_copies == 0 || own.erased) return {};
-  return explain(
-      fmt::format("Nothing was changed: the quarantine of brick {} may hold the only sound copy of a file. Restore "
-                  "what is needed, and discard those entries: voldctl volume quarantine {}.",
-                  name_of(replica), volume.map.name));
+  return explain(fmt::format(
+      "Nothing was changed: the quarantine of brick {} may contain the only intact copy of a file. Restore the "
+      "entries that you need, and discard the rest. To list them, run: voldctl volume quarantine {}.",
+      name_of(replica), volume.map.name));
 }
 
 Id voter_in(const Json& directory) { return Id::parse(text_in(directory, "voter")).value_or(Id{}); }
 
 // The rest of a sentence about a plain brick that cannot become a replica now. Empty: it can.
 std::string conversion_obstacle(const Volume& volume, const status::Brick& live, const Json& directory) {
-  if (directory.is_null()) return "cannot be examined. Is its disk mounted, and does voldmgmt run there?";
+  if (directory.is_null())
+    return "cannot be examined. Check that its disk is mounted and that voldmgmt is running on its server.";
   if (!voter_in(directory).is_none())
-    return "is still a replica of its former set. Let it start as a plain brick first.";
+    return "is still a replica of its former replica set. Start it as a plain brick first.";
   if (member_of(directory, "is_full") == true)
-    return "has too little free space or too few free inodes to become a replica. Make room on its disk first.";
+    return "does not have enough free space or inodes to become a replica. Free some space on its disk first.";
   if (!volume.map.started) {
     if (member_of(directory, "has_sessions") != true) return "";
-    return "was stopped while it had clients. Start the volume, unmount it everywhere, and give the command again.";
+    return "was stopped while clients were connected. Start the volume, unmount it everywhere, and run the command "
+           "again.";
   }
-  if (!live.online) return "does not answer. Bring it up.";
-  if (*live.adopting) return "is still adopting its files. Try again later.";
+  if (!live.online) return "does not respond. Bring it online first.";
+  if (*live.adopting) return "is still adopting its existing files. Try again later.";
   if (*live.pinned_files != 0)
-    return "has files that a program on its server still has open for writing, past any replica. End that program.";
+    return "has files that a program on its server has open for writing, and these writes would not be replicated. "
+           "Stop that program first.";
   return "";
 }
 
@@ -103,9 +108,9 @@ Explained<bool> is_still_replica(const Proposal& proposal, const BrickInstance& 
   const Id& owner = proposal.volume->owners.at(replica.id);
   const auto answer = ask_nodes(proposal, {{owner, Json{{"describe", Json::array({replica.path})}}}}).at(owner);
   if (!answer)
-    return explain(
-        fmt::format("Nothing was changed: {} has not said what {} holds now. Start voldmgmt there, or try again. {}",
-                    replica.node, replica.path, answer.error()));
+    return explain(fmt::format(
+        "Nothing was changed: server {} did not report the contents of {}. Start voldmgmt there, or try again. {}",
+        replica.node, replica.path, answer.error()));
   return is_same_replica(voter_in(member_of(*answer, replica.path.c_str())), replica.id);
 }
 
@@ -121,8 +126,8 @@ Explained<void> check_removal(Proposal& proposal, const std::vector<BrickInstanc
       if (replica.is_leaving || (set.primary.view->in_sync.contains(replica.id) && set.report(replica.id).answers()))
         continue;
       return explain(
-          fmt::format("Nothing was changed: brick {} would stay, but is down or not in sync. Wait for its "
-                      "heal, or remove that one: voldctl volume heal {} info.",
+          fmt::format("Nothing was changed: brick {} would remain, but it is offline or out of sync. Remove that brick "
+                      "instead, or wait until it is healed. To check, run: voldctl volume heal {} info.",
                       name_of(replica), proposal.volume->map.name));
     }
   }
@@ -181,9 +186,10 @@ Explained<std::vector<BrickInstance>> replicas_named(Proposal& proposal) {
     named.push_back(std::move(*instance));
   }
   if (proposal.volume->map.started) return named;
-  return explain(fmt::format(
-      "Volume {0} is not started, and only its replicas know which copies are current: voldctl volume start {0}.",
-      proposal.volume->map.name));
+  return explain(
+      fmt::format("Volume {0} is not started, and only running replicas can report which copies are current. Start it "
+                  "first: voldctl volume start {0}.",
+                  proposal.volume->map.name));
 }
 
 }  // namespace
@@ -209,7 +215,7 @@ Explained<Json> RemoveReplicas::propose(Proposal& proposal) {
 
 Explained<Json> SetReplicaOffline::propose(Proposal& proposal) {
   const auto named = replicas_named(proposal);
-  if (!named || named->size() != 1) return explain(named ? "Name one brick." : named.error());
+  if (!named || named->size() != 1) return explain(named ? "Specify exactly one brick." : named.error());
   const Volume& before = *proposal.volume;
   const BrickInstance& replica = named->front();
   const SetReplicaOffline command{proposal.change(), before.map.version, replica.id, true};
@@ -217,11 +223,11 @@ Explained<Json> SetReplicaOffline::propose(Proposal& proposal) {
   for (const Id& stopped : before.offline) proposal.live.erase(stopped.uuid());  // it may not have ended yet
   const SetStatus set = SetStatus::of(*before.map.brick(replica.brick_id), proposal.live);
   if (!set.can_spare(replica.id))
-    return explain(
-        fmt::format("Nothing was changed: without brick {}, its set would stop serving. Wait until the "
-                    "others are up and in sync: voldctl volume heal {} info. They must also reach each other: voldctl "
-                    "status.",
-                    name_of(replica), before.map.name));
+    return explain(fmt::format(
+        "Nothing was changed: without brick {}, its replica set would become unavailable. Wait until the other "
+        "replicas are online and in sync (see `voldctl volume heal {} info`) and can reach each other (see "
+        "`voldctl status`).",
+        name_of(replica), before.map.name));
   if (auto spare = check_no_last_copy(before, set, replica); !spare) {
     // Only a stopped replica can have its disk repaired.
     const status::Brick& live = proposal.live.of(replica.id);
@@ -234,7 +240,7 @@ Explained<Json> SetReplicaOffline::propose(Proposal& proposal) {
 
 Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
   const auto named = replicas_named(proposal);
-  if (!named || named->size() != 1) return explain(named ? "Name one brick." : named.error());
+  if (!named || named->size() != 1) return explain(named ? "Specify exactly one brick." : named.error());
   const Volume& before = *proposal.volume;
   const BrickInstance& old = named->front();
   ReplaceReplica command{{proposal.change()}, before.map.version, old.id};
@@ -245,12 +251,13 @@ Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
   const auto is_intact = is_in_place && before.offline.contains(old.id) ? is_still_replica(proposal, old) : false;
   if (!is_intact) return explain(is_intact.error());
   if (*is_intact) {
-    proposal.notes.emplace_back("The directory is still the old replica, which starts again with its files.");
+    proposal.notes.emplace_back(
+        "The directory still contains the old replica, which will be restarted with its existing files.");
     return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
   }
   // The command is being repeated. The replica of its first run may take the directory at any moment.
   if (is_in_place && !before.offline.contains(old.id) && !before.ready.contains(old.id) && !port_kept_by(old.id)) {
-    proposal.notes.emplace_back("The directory has a new replica already, which has not started yet.");
+    proposal.notes.emplace_back("A new replica has already been assigned to this directory, but has not started yet.");
     return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
   }
   const dht::BrickEntry& brick = *before.map.brick(old.brick_id);
@@ -259,10 +266,10 @@ Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
   // One that cannot be reached from here may still serve its set.
   command.dead = !set.report(old.id).answers() && (is_in_place || !set.primary.peer(old.id).reachable);
   if (is_in_place && !command.dead)
-    return explain(
-        fmt::format("Nothing was changed: brick {0} is running. Stop it, and then change its disk: voldctl "
-                    "volume reset-brick {1} {0} start.",
-                    name_of(old), before.map.name));
+    return explain(fmt::format(
+        "Nothing was changed: brick {0} is running. Before you change its disk, stop it with: voldctl volume "
+        "reset-brick {1} {0} start.",
+        name_of(old), before.map.name));
   if (auto spare = check_no_last_copy(before, set, old); !spare) return explain(spare.error());
   if (command.dead && !old.is_witness && set.primary.quarantine->unrepaired != 0)
     proposal.notes.emplace_back(kKeepItsDisk);

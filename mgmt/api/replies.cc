@@ -34,8 +34,8 @@ Json with_retry_doubt(const Node& node, const Json& request, Json result) {
   if (!again || result.value("ok", false) || (id && node.state()->result_of(*id))) return result;
   if (!result.value("in_doubt", false))
     result["error"] =
-        "The answer to an earlier try was lost: this has happened, or happens yet, or not, on all nodes alike. The "
-        "last try: " +
+        "The reply to an earlier attempt was lost, so the change may or may not take effect. The last attempt "
+        "failed: " +
         result.value("error", "");
   result["in_doubt"] = true;
   return result;

@@ -28,7 +28,7 @@ Json RotationHandler::rotate_everywhere(const Json& request) const {
   if (bricks.empty())
     return {{"ok", false},
             {"error", "Volume " + name + " has no brick " + request.value("brick", "") +
-                          ". To list its bricks: voldctl volume info " + name + "."}};
+                          ". To list its bricks, run: voldctl volume info " + name + "."}};
   const Json message = {{"bricks", bricks}};
   Json rotated = rotate_here(message)["rotated"], missing = Json::array(), failed = Json::array();
   const auto answers = ask_peers(*state, node_.identity().node, [&](const Peer& peer) {

@@ -20,9 +20,10 @@ Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const
   for (const BrickInstance& brick : instances_of(volume.map)) {
     const bool is_unsure = volume.map.started && *bricks.of(brick.id).unsure;
     if (is_unsure || std::ranges::count(silent, brick.node) != 0)
-      return explain("Nothing was changed: brick " + name_of(brick) +
-                     " or its voldmgmt does not answer, so the brick would accept only the old secret. Bring it "
-                     "back, or add `force`: the brick then follows when its voldmgmt is back.");
+      return explain(
+          "Nothing was changed: brick " + name_of(brick) +
+          " or its voldmgmt does not respond, so the brick would accept only the old secret. Bring it online, or "
+          "add `force`. With `force`, the brick gets the new secret when its voldmgmt is back.");
   }
   return {};
 }
@@ -36,11 +37,14 @@ Explained<void> check_ready_for_snapshots(const Node& node, const Volume& volume
     const auto probe = call_brick({volume.map.volume, volume.secret, brick}, kSnapshotProbeMs, wire::Op::kSnapshotRead);
     const int refusal = probe ? 0 : probe.error().code;
     if (refusal == ENOSYS)
-      return explain("Nothing was changed: brick " + name_of(brick) +
-                     " runs an older voldbrick, which has no snapshots. Update voldfs there, and restart the brick.");
+      return explain(
+          "Nothing was changed: brick " + name_of(brick) +
+          " runs a release older than 0.4.0, which does not support snapshots. Update voldfs on its server, and "
+          "restart the brick.");
     if ((refusal != EPROTO && refusal != EPERM) || std::ranges::count(silent, brick.node) != 0)
-      return explain("Nothing was changed: brick " + name_of(brick) +
-                     " or its voldmgmt does not answer. A volume's first snapshot needs all of them. Bring it back.");
+      return explain(
+          "Nothing was changed: brick " + name_of(brick) +
+          " or its voldmgmt does not respond. Both must be running for every brick when you enable snapshots.");
   }
   return {};
 }
@@ -70,7 +74,7 @@ Explained<Json> EnableSnapshots::propose(Proposal& proposal) {
   if (auto known = proposal.check_peers_know(kFormatOfSnapshots); !known) return explain(known.error());
   if (auto ready = check_ready_for_snapshots(proposal.node, *proposal.volume); !ready) return explain(ready.error());
   if (proposal.runs_older_programs())
-    proposal.notes.emplace_back("From now on, an older voldbrick cannot serve this volume.");
+    proposal.notes.emplace_back("Bricks running a release older than 0.4.0 can no longer serve this volume.");
   const EnableSnapshots command{proposal.change(), to_hex(random_bytes(dht::kSecretSize))};
   return proposal.commit_within_limits(proposal.entry(command));
 }

@@ -25,14 +25,17 @@ Explained<void> check_movers(const Volume& volume, const status::Bricks& live, c
   for (const dht::BrickEntry& brick : volume.map.bricks) {
     if (is_gone(brick) || std::ranges::count(lost, brick.id) != 0) continue;
     if (!answers(live, brick) && !brick.replicas.empty())
-      return explain("Nothing was changed: the replica set of " + name_of(brick) + " does not serve. Bring it up.");
+      return explain("Nothing was changed: the replica set of " + name_of(brick) +
+                     " is unavailable. Bring its replicas online first.");
     if (!answers(live, brick))
-      return explain("Nothing was changed: brick " + name_of(brick) + " does not answer. Bring it up. If its disk is " +
-                     "lost: voldctl volume replace-brick " + volume.map.name + " " + name_of(brick) +
+      return explain("Nothing was changed: brick " + name_of(brick) +
+                     " does not respond. Bring it online first. If its disk is " +
+                     "lost, run: voldctl volume replace-brick " + volume.map.name + " " + name_of(brick) +
                      " HOST:/PATH commit force.");
     if (!*serving_entry(brick, live).follows_moves)
-      return explain("Nothing was changed: brick " + name_of(brick) +
-                     " runs an older voldbrick, which cannot move files. Update voldfs there, and restart the brick.");
+      return explain(
+          "Nothing was changed: brick " + name_of(brick) +
+          " runs an older release, which cannot move files. Update voldfs on its server, and restart the brick.");
   }
   return {};
 }
@@ -50,7 +53,7 @@ NewBrick stand_in_beside(const Volume& volume, const BrickInstance& host, const 
 }
 
 Explained<void> plan_successor(const Proposal& proposal, Placement& command) {
-  if (proposal.request.bricks->size() != 1) return explain("One brick is replaced by one.");
+  if (proposal.request.bricks->size() != 1) return explain("Specify exactly one old brick and one new brick.");
   return plan_bricks(*proposal.state, {*proposal.request.to}, command);
 }
 
@@ -70,9 +73,9 @@ Explained<std::vector<Id>> begin_task_plan(Proposal& proposal, const std::vector
   for (const Id& brick : bricks) {
     for (const ReplicaEntry& replica : volume.map.brick(brick)->replicas) {
       if (!replica.is_leaving && !instances.contains(replica.id))
-        return explain("Nothing was changed: name whole replica sets; " + name_of(replica) + " is missing. " +
-                       "For fewer copies: voldctl volume remove-brick " + volume.map.name +
-                       " replica N BRICK... force.");
+        return explain("Nothing was changed: you must specify all bricks of a replica set, and " + name_of(replica) +
+                       " is missing. " + "To reduce the number of replicas instead, run: voldctl volume remove-brick " +
+                       volume.map.name + " replica N BRICK... force.");
     }
   }
   return proposal.check_peers_know(kFormatOfGrowth).map([&] { return bricks; });
@@ -87,15 +90,17 @@ Explained<void> check_dead(const Proposal& proposal, const std::vector<Id>& name
     if (report.answers() && !report.view.has_value()) continue;  // a blank replica has no files
     if (answers(proposal.live, brick))
       return explain("Nothing was changed: brick " + name_of(brick) +
-                     " is up, and `force` gives up the files of a dead one. " + instead);
+                     " is online. `force` abandons a brick's files, so it is only for bricks that are lost. " +
+                     instead);
     const Peer* owner = proposal.state->peer(proposal.volume->owners.at(brick.id));
     const auto said = proposal.node.peers().call(*owner, "GET", "/v1/local/bricks?volume=" + proposal.volume->map.name,
                                                  nullptr, kAskOwnerMs);
     const Json entry = said ? said->value("bricks", Json::object()).value(brick.id.uuid(), Json()) : Json();
     if (entry.contains("pid"))
       return explain("Nothing was changed: process " + entry.at("pid").dump() + " on " + owner->name +
-                     " still serves brick " + name_of(brick) +
-                     ", and does not answer here. If the brick is lost, unmount its disk and end that process first.");
+                     " is still serving brick " + name_of(brick) +
+                     ", but does not respond to this server. If the brick is lost, unmount its disk and terminate that "
+                     "process first.");
   }
   return {};
 }
@@ -194,9 +199,10 @@ Explained<Json> RemoveBrickForce::propose(Proposal& proposal) {
   const auto named = begin_task_plan(proposal, *proposal.request.bricks);
   if (!named) return explain(named.error());
   const Volume& before = *proposal.volume;
-  const std::string instead = "To move its files to the other bricks, say `start` in the place of `force`.";
+  const std::string instead = "To move its files to the other bricks, use `start` instead of `force`.";
   if (auto dead = check_dead(proposal, *named, instead); !dead) return explain(dead.error());
-  std::string refusal = "The last brick of volume " + before.map.name + " cannot be removed. Delete the volume.";
+  std::string refusal =
+      "The last brick of volume " + before.map.name + " cannot be removed. Delete the volume instead.";
   for (const BrickInstance& host : instances_of(before.map)) {
     if (is_leaving(host) || host.is_witness || std::ranges::count(*named, host.brick_id) != 0) continue;
     RemoveBrickForce command{{proposal.change()}, Id::random(), *named};
@@ -206,7 +212,8 @@ Explained<Json> RemoveBrickForce::propose(Proposal& proposal) {
     if (auto able = check_movers(before, proposal.live, *named); !able) return explain(able.error());
     const auto valid = validate(proposal, **after, /*force=*/true, &command);
     if (valid) return commit_after_dry_run(proposal, command);
-    refusal = "No node has a place for the empty stand-in. " + valid.error();
+    refusal =
+        "The removal requires an empty stand-in for the lost brick, but no server can create it. " + valid.error();
   }
   return explain(refusal);
 }
@@ -227,7 +234,7 @@ Explained<Json> ReplaceBrickForce::propose(Proposal& proposal) {
   command.bricks.front().generation = proposal.volume->map.brick(named->front())->generation;
   const auto after = proposal.dry_run(command);
   if (!after) return explain(after.error());
-  if (auto dead = check_dead(proposal, *named, "Its files can be moved: say `start`."); !dead)
+  if (auto dead = check_dead(proposal, *named, "To move its files to the new brick, use `start` instead."); !dead)
     return explain(dead.error());
   const auto valid = validate(proposal, **after, proposal.force(), &command);
   return valid ? commit_after_dry_run(proposal, command) : explain(valid.error());

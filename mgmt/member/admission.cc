@@ -37,15 +37,16 @@ Explained<Json> send_probe_step(const Probe& probe, const std::shared_ptr<const 
                                kProbeTimeoutMs);
   if (foreign) *foreign = verdict == Tls::Other::Verdict::kForeign;
   if (verdict == Tls::Other::Verdict::kForeign && !probe.token.empty())
-    return explain("This is not the token of the node at " + endpoint_text(probe.address, probe.port) +
-                   ": `voldctl peer token` prints it there. (Or somebody else answers in its place.)");
+    return explain("The token does not match the server at " + endpoint_text(probe.address, probe.port) +
+                   ". Run `voldctl peer token` there to print its token, and check that the address is correct.");
   if (verdict == Tls::Other::Verdict::kForeign)
-    return explain("The node at " + endpoint_text(probe.address, probe.port) +
-                   " does not know this cluster's secret: run `voldctl peer token` there, and " +
-                   "`voldctl peer probe " + probe.address + " --token=TOKEN` here, or copy /etc/voldfs/secret to it.");
+    return explain("The server at " + endpoint_text(probe.address, probe.port) +
+                   " does not have this cluster's secret. Run `voldctl peer token` there, and then " +
+                   "`voldctl peer probe " + probe.address +
+                   " --token=TOKEN` here. Alternatively, copy /etc/voldfs/secret to that server.");
   if (!reply) return explain(reply.error());
   const Json json = parse_json_or_null(reply->body, kStateJson);
-  if (!json.is_object()) return explain("The node at " + probe.address + " did not answer as a voldmgmt does.");
+  if (!json.is_object()) return explain("The program at " + probe.address + " did not send a valid voldmgmt reply.");
   if (json.contains("error")) return explain(json.value("error", ""));
   return json;
 }
@@ -54,8 +55,9 @@ Explained<Json> send_probe_step(const Probe& probe, const std::shared_ptr<const 
 std::string successor_advice(const Peer& silent, const Peer& node) {
   const bool has_its_name = silent.name == node.name;
   return fmt::format(
-      "The node at {0} is new, and has the {1} of peer {2}, which does not answer. If that server was reinstalled or "
-      "exchanged, give this command again with --replace={2}. If it still exists, first: voldctl peer {3} {2} {4}.",
+      "The server at {0} is new, but has the same {1} as server {2}, which does not respond. If {2} was "
+      "reinstalled or replaced, run this command again with --replace={2}. If it still exists, first run: "
+      "voldctl peer {3} {2} {4}.",
       node.address, has_its_name ? "name" : "address", silent.name, has_its_name ? "rename" : "set-address",
       has_its_name ? "NEWNAME" : "ADDRESS");
 }
@@ -89,8 +91,8 @@ Explained<Json> Admission::probe(const Probe& probe) {
     auto result = try_probe(probe);
     if (!result || !result->value("busy", false)) return result;
     if (boottime_ms() > deadline)
-      return explain("Nothing was changed: this node or the one at " + probe.address +
-                     " is just being taken into a cluster. Try again in a moment.");
+      return explain("Nothing was changed: this server or the one at " + probe.address +
+                     " is currently joining a cluster. Try again in a moment.");
     std::this_thread::sleep_for(std::chrono::milliseconds(50 + random_voter() % 500));
   }
 }
@@ -100,7 +102,9 @@ Explained<Json> Admission::try_probe(const Probe& probe) {
   if (!blocker) return Json{{"busy", true}};
   const auto token_secret = from_hex(probe.token);
   if (!probe.token.empty() && (!token_secret || token_secret->size() != kClusterSecretSize))
-    return explain("The token has 64 hexadecimal digits: `voldctl peer token` prints it on the node that is to join.");
+    return explain(
+        "The token must have 64 hexadecimal digits. To print it, run `voldctl peer token` on the server that you "
+        "want to add.");
   // A repeated probe succeeds even with the token that the node had before it joined.
   if (const auto member = find_member(probe.address, probe.port)) return already_member(*member);
   const Identity me = local_.identity();
@@ -112,15 +116,15 @@ Explained<Json> Admission::try_probe(const Probe& probe) {
   const Peer* const listed = known->peer(peer.id);
   if (listed && listed->voter == peer.voter) {
     if (listed->address != probe.address)
-      return explain(
-          "The node at " + probe.address + " is the peer " + listed->name +
-          " already, which the cluster looks for at " + listed->address +
-          ". If it has moved: voldctl peer set-address " + listed->name + " " + probe.address +
-          ". If it is a copy of that machine: voldmgmt(8), \"FILES\", says how it becomes a node of its own.");
+      return explain("The server at " + probe.address + " is already in the cluster as " + listed->name +
+                     ", with the address " + listed->address +
+                     ". If its address has changed, run: voldctl peer set-address " + listed->name + " " +
+                     probe.address +
+                     ". If it is a clone of that server, reset its identity as described under FILES in voldmgmt(8).");
     return already_member(*listed);
   }
   Json contacts = contacts_in(*known);
-  if (contacts.empty()) return explain("This node's own cluster is not ready yet. Try again in a moment.");
+  if (contacts.empty()) return explain("The cluster on this server is not ready yet. Try again in a moment.");
   // A former member must drop its log, because its old voter number is refused.
   const bool anew = !listed || known->retired.contains(listed->voter);
   peer.voter = random_voter();  // a placeholder; the node chooses its own number
@@ -196,10 +200,11 @@ Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer, uint32_t
   } else {
     const Peer* old = known->peer_named(probe.replace);
     if (!old) return explain(no_peer(probe.replace));
-    if (old->id == local_.identity().node) return explain("Peer " + probe.replace + " is this node itself.");
+    if (old->id == local_.identity().node)
+      return explain("Server " + probe.replace + " is the local server, and cannot be replaced from here.");
     if (!known->retired.contains(old->voter) && peers_.ping(*old, kProbeTimeoutMs))
       return explain("Peer " + probe.replace +
-                     " answers, so it is not lost. Stop it for good before another takes its place.");
+                     " is still responding, so it cannot be replaced. Shut it down permanently first.");
     const Peer probed = peer;
     peer = *old;
     peer.address = probed.address;
@@ -243,7 +248,7 @@ Explained<Json> Admission::renew(const Json& request) {
   fault_point("renew.asked");
   const auto known = local_.state();
   const Peer* peer = id ? known->peer(*id) : nullptr;
-  if (!peer) return explain("This node is not a peer of the cluster any more.");
+  if (!peer) return explain("This server is no longer a member of the cluster.");
   const auto voter = request.at("voter").get<uint64_t>();
   // The cluster accepted this number, and retired it before the peer had the log. The peer needs another one. That does
   // not hold if its entry has a different number, because then another machine has replaced it.
@@ -256,11 +261,12 @@ Explained<Json> Admission::renew(const Json& request) {
   const auto ping = peers_.ping(*peer, kProbeTimeoutMs);
   if (!ping || ping->value("voter", voter) != voter) return Json{{"ok", false}};
   if (ping->value("commands_format", 1u) < known->commands_format)
-    return explain("Peer " + peer->name + " runs an older voldmgmt, which cannot read this cluster's log.");
+    return explain("Peer " + peer->name +
+                   " runs an older release, which cannot read this cluster's log. Update voldfs there.");
   fault_point("renew.begin");
   const std::weak_ptr<Consensus> examined = log_.get();
   const ConsensusStatus status = log_.status();
-  if (log_.is_empty()) return explain("This node waits for the others itself.");
+  if (log_.is_empty()) return explain("This server is itself still waiting for the other servers.");
   if ((status.leader == 0 || status.leader == peer->voter) && log_.is_pair_with(*peer)) {
     const auto held = lifecycle_.lock();
     if (log_.is_still_open(examined)) {

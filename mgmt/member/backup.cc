@@ -27,7 +27,7 @@ Explained<std::shared_ptr<Volume>> volume_from_brick(const std::string& director
   auto map = dht::read_map_file(own + "map.json");
   const auto secret = read_secret_text(own + "secret");
   if (!map || !secret)
-    return explain(directory + " is not a brick of voldfs that could be read. " + (map ? secret.error() : map.error()));
+    return explain(directory + " is not a readable voldfs brick. " + (map ? secret.error() : map.error()));
   auto volume = std::make_shared<Volume>();
   volume->map = std::move(*map);
   volume->secret = secret_digits(*secret);
@@ -81,10 +81,10 @@ Explained<void> check_port(const ClusterState& backup, const std::string& volume
   for (const auto& [name, other] : backup.volumes) {
     for (const BrickInstance& brick : instances_of(other->map)) {
       if (name == volume || brick.host != added.host || brick.port != added.port) continue;
-      return explain(
-          "Nothing was changed: since the backup, volume " + volume + " has got the brick " + added.node + ":" +
-          added.path + ", with the port that volume " + name +
-          " has in the backup. Bring volumes back from their bricks: voldctl backup FILE --from-bricks DIRECTORY...");
+      return explain("Nothing was changed: after the backup was created, volume " + volume + " gained the brick " +
+                     added.node + ":" + added.path + ", whose port belongs to volume " + name +
+                     " in the backup. Create a backup from the bricks and restore that instead: voldctl backup FILE "
+                     "--from-bricks DIRECTORY...");
     }
   }
   return {};
@@ -176,7 +176,7 @@ Explained<Json> read_backup(const std::string& path) {
   auto document = parse_document(*text, path);
   if (!document) return document;
   if (!is_backup(*document) || !document->contains("state") || !document->at("state").contains("volumes"))
-    return explain(path + " is not a backup made by `voldctl backup`.");
+    return explain(path + " is not a backup created by `voldctl backup`.");
   return document;
 }
 
@@ -192,8 +192,10 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
     if (const VolumePtr other = state.volume(map.name)) {
       const MapOrder order = dht::compare_maps(other->map, map);
       if (order == MapOrder::kOtherVolume || order == MapOrder::kSibling)
-        return explain("The brick " + directory + " is of another volume " + map.name +
-                       " than a brick before it. Name only the one that is to come back.");
+        return explain(
+            "Brick " + directory + " belongs to a volume named " + map.name +
+            ", but an earlier brick belongs to a different volume with the same name. Specify only the bricks of the "
+            "volume that you want to restore.");
       if (order != MapOrder::kNewer) continue;
     }
     state.volumes[map.name] = *found;
@@ -269,7 +271,7 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
   const Volume* present = volume_with_id(known, grown.volume);
   const Volume& original = *kept->second;
   if (!std::ranges::all_of(original.map.bricks, [&](const dht::BrickEntry& each) { return grown.brick(each.id); }))
-    return explain("Nothing was changed: volume " + kept->first + " has other bricks than in the backup.");
+    return explain("Nothing was changed: the bricks of volume " + kept->first + " differ from those in the backup.");
   auto volume = std::make_shared<Volume>(original);
   volume->map.bricks.clear();
   for (const dht::BrickEntry& brick : grown.bricks) {
@@ -284,7 +286,7 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
   volume->map.layouts = grown.layouts;
   volume->map.version = std::max(volume->map.version, grown.version);
   if (const auto read = dht::VolumeMap::parse(volume->map.to_json()); !read)
-    return explain("Nothing was changed: volume " + kept->first + " has other bricks than in the backup. " +
+    return explain("Nothing was changed: the bricks of volume " + kept->first + " differ from those in the backup. " +
                    read.error());
   kept->second = std::move(volume);
   return {};

@@ -70,13 +70,13 @@ Explained<Json> BackupService::backup() const {
     local_.await_version(ping ? ping->value("version", uint64_t{0}) : 0, kBackupCatchUpTimeout);
     known = local_.state();
   }
-  if (known->cluster.is_none()) return explain("There is nothing to be kept: " + quorum_.why_nobody_leads({}));
+  if (known->cluster.is_none()) return explain("There is nothing to back up: " + quorum_.why_nobody_leads({}));
   return backup_document(local_.identity().name, known->to_json());
 }
 
 Explained<Json> BackupService::restore(const Json& document, const std::string& as, const std::string& command_id) {
   if (const auto before = local_.result_of(command_id)) return *before;
-  if (!is_backup(document)) return explain("This is not a backup made by `voldctl backup`.");
+  if (!is_backup(document)) return explain("This is not a backup created by `voldctl backup`.");
   auto backup = ClusterState::from_json(document.at("state"));
   if (!backup) return explain(backup.error());
   const auto known = local_.state();
@@ -95,23 +95,23 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
     const std::string older = known->commands_format < format ? peers_.find_older_than(format) : "";
     if (!older.empty())
       return explain(
-          "Nothing was changed: a volume of the backup has replicas, quotas or snapshots, has been rebalanced or has a "
-          "replaced brick, and peer " +
-          older + " runs an older voldmgmt, or does not answer. Update voldmgmt there, or start it.");
+          "Nothing was changed: peer " + older +
+          " does not respond, or runs a release that is too old for a volume in the backup. Start voldmgmt on that "
+          "peer, or update voldfs there.");
     auto result = is_same_cluster ? replace_state(*backup, command_id) : add_volumes(*backup, command_id);
     if (result && !missing->empty()) (*result)["away"] = *missing;
     return result;
   }
   if (is_in_use)
-    return explain("The backup is of the cluster " + backup->cluster.uuid() + ", and this node is part of " +
-                   known->cluster.uuid() + ", with " + std::to_string(known->peers.size()) + " peers and " +
-                   std::to_string(known->volumes.size()) +
-                   " volumes. Restore it on a node of its own cluster, or on a new one.");
+    return explain("The backup belongs to cluster " + backup->cluster.uuid() +
+                   ", but this server is a member of cluster " + known->cluster.uuid() + ", which has " +
+                   std::to_string(known->peers.size()) + " servers and " + std::to_string(known->volumes.size()) +
+                   " volumes. Restore the backup on a server of its original cluster, or on a newly installed server.");
   const bool may_be_own = backup->cluster == local_.identity().cluster || is_from_bricks(document);
   if (may_be_own && !peers_.fetch_majority_state().is_null())
     return explain(
-        "Other nodes know the cluster's state, and this node gets it back from them by itself. To go back to the backup "
-        "all the same, run this there.");
+        "Other servers still have the cluster state, and this server will fetch it from them automatically. To "
+        "restore the backup anyway, run this command on one of those servers.");
   return begin_anew(*backup, made, as, command_id);
 }
 
@@ -162,9 +162,9 @@ Explained<Json> BackupService::compare_with_bricks(ClusterState& backup, int64_t
     }
   }
   if (taken.empty()) return missing;
-  return explain("Nothing was changed: these directories are bricks of the backup, and other ones by now: " + taken +
-                 ". If those are not needed, delete their volumes and move the directories away, and give the command "
-                 "again.");
+  return explain("Nothing was changed: these brick directories from the backup are now used by other bricks: " + taken +
+                 ". If you do not need those bricks, delete their volumes, move the directories elsewhere, and run the "
+                 "command again.");
 }
 
 // Takes the volumes, options and webhooks from the backup, and keeps the present peers. A peer that only the backup
@@ -192,7 +192,7 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
   for (const auto& [id, peer] : wanted.peers) {
     if (wanted.peer_of_voter(peer.voter)->id != id)
       return explain("Nothing was changed: with this backup, peer " + peer.name +
-                     " would have the voter number of another. Use a backup that was not edited.");
+                     " would have the same voter number as another peer. Use a backup that has not been edited.");
   }
   retire_peers_except(wanted, present);
   return proposer_.commit(
@@ -210,10 +210,9 @@ Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std
   if (volumes.size() == 1) {
     command = {volumes.begin()->second, Id::random(), volumes.begin()->first};
   } else if (const std::string older = peers_.find_older_than(kFormatOfReturns); !older.empty()) {
-    return explain(
-        "Nothing was changed: several volumes come back together only when all peers run this version of "
-        "voldmgmt. Update it on " +
-        older + " first, or start it there; or bring them back one by one, with a backup of each.");
+    return explain("Nothing was changed: peer " + older +
+                   " does not respond, or runs a release that cannot restore several volumes at once. Start or update "
+                   "voldmgmt there, or restore each volume from a separate backup.");
   }
   return proposer_.commit(new_command(command, command_id));
 }
@@ -227,8 +226,8 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, co
   if (!self) {
     std::string names;
     for (const auto& [id, peer] : backup.peers) names += (names.empty() ? "" : ", ") + peer.name;
-    return explain("The backup has no peer " + (as.empty() ? me.name : as) +
-                   ". Say with --as which one this node is to be: " + names + ".");
+    return explain("The backup contains no server named " + (as.empty() ? me.name : as) +
+                   ". Use --as to specify which of these servers this one replaces: " + names + ".");
   }
   Json own_bricks = Json::array();
   for (const auto& [name, volume] : backup.volumes) {
@@ -248,8 +247,7 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, co
       kFirstEntryTimeout, [&](const ClusterState& state) { return state.incarnation != backup.incarnation; });
   local_.clear_seed_command_id();
   if (!is_published)
-    return explain(
-        "The log has been begun anew, and the backup is not in it yet: look at `voldctl volume list` in a moment.");
+    return explain("The restore has started, but has not finished yet. Check `voldctl volume list` in a moment.");
   return Json{{"ok", true}, {"node", self->name}};
 }
 

@@ -102,13 +102,14 @@ Explained<Identity> load_or_make_identity(const std::string& path, const std::st
     return *second;
   }
   if (first.error().code != ENOENT)
-    return explain(
-        "The identity of this node in " + path + " is damaged, and so is its copy in " + copy +
-        ". Remove both files to make this a new node, and take it into the cluster again with `voldctl peer probe`.");
+    return explain("This server's identity file " + path + " is damaged, and so is its copy " + copy +
+                   ". Remove both files to create a new identity, and then add the server to the cluster again with "
+                   "`voldctl peer probe`.");
   if (second.error().code != ENOENT)
-    return explain("The identity of this node in " + path + " is missing, and its copy in " + copy +
-                   " is damaged or cannot be read. Remove the copy to make this a new node, and take it into the "
-                   "cluster again with `voldctl peer probe`.");
+    return explain(
+        "This server's identity file " + path + " is missing, and its copy " + copy +
+        " is damaged or unreadable. Remove the copy to create a new identity, and then add the server to the "
+        "cluster again with `voldctl peer probe`.");
   Identity made = Identity::make(name);
   if (auto saved = save_identity(made, path, copy); !saved) return explain(saved.error());
   return made;

@@ -24,7 +24,7 @@ bool has_retired(const Json& majority_state, uint64_t voter) {
 
 Explained<Json> Joiner::answer_probe(const Json& request) {
   const auto cluster = Id::parse(request.at("cluster").get<std::string>());
-  if (!cluster) return explain("The probe names no cluster.");
+  if (!cluster) return explain("The probe request does not specify a cluster.");
   const auto held = lifecycle_.lock();
   const Identity me = local_.identity();
   const auto known = local_.state();
@@ -35,9 +35,10 @@ Explained<Json> Joiner::answer_probe(const Json& request) {
     const bool is_waiting = me.standing == Identity::Standing::kJoining && known->peers.empty();
     if (!is_waiting && (known->peers.size() > 1 || !known->volumes.empty()))
       return explain(
-          "The node " + me.name + " is part of another cluster, with " + std::to_string(known->peers.size()) +
-          " peers and " + std::to_string(known->volumes.size()) +
-          " volumes. To join that one, run `voldctl peer probe` there, and name this node; to take it into this one, delete its volumes and detach it there first.");
+          "Server " + me.name + " is a member of another cluster, which has " + std::to_string(known->peers.size()) +
+          " servers and " + std::to_string(known->volumes.size()) +
+          " volumes. To join that cluster, run `voldctl peer probe` there with the address of this server. To add "
+          "that server to this cluster, first delete its volumes and detach it from its cluster.");
   }
   if (request.at("step") == "who" || is_member) return describe(me);
 
@@ -51,7 +52,8 @@ Explained<Json> Joiner::answer_probe(const Json& request) {
 Explained<Json> Joiner::join(const LogLifecycle::Lock& held, const Json& request, const Id& cluster, Identity me) {
   const auto secret = from_hex(request.at("secret").get<std::string>());
   const auto incarnation = Id::parse(request.at("incarnation").get<std::string>());
-  if (!secret || secret->size() != kClusterSecretSize || !incarnation) return explain("The probe carries no secret.");
+  if (!secret || secret->size() != kClusterSecretSize || !incarnation)
+    return explain("The probe request does not contain a valid secret.");
   const auto entry = peer_from_json(request.at("peer"));
   if (!entry) return explain(entry.error());
   me.node = entry->id;  // its own id, or that of the peer that it replaces

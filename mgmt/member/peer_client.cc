@@ -21,13 +21,13 @@ Explained<Json> PeerClient::call(const Peer& peer, const std::string& method, co
   const HttpTarget target{"", place.address, place.api_port, local_.tls(), nullptr, sent};
   const auto reply = http_call(target, method, path, body.is_null() ? "" : dump_json(body), timeout_ms);
   if (!reply) return explain(reply.error());
-  return parse_json(reply->body, kStateJson, "The answer of peer " + peer.name);
+  return parse_json(reply->body, kStateJson, "The reply from peer " + peer.name);
 }
 
 Explained<Json> PeerClient::ping(const Peer& peer, int timeout_ms) const {
   auto answer = call(peer, "GET", "/v1/local/ping", nullptr, timeout_ms);
   if (answer && answer->value("node", Json::object()).value("node", "") != peer.id.uuid())
-    return explain("Another node answers at the address of peer " + peer.name + ".");
+    return explain("A different server responds at the address of " + peer.name + ".");
   return answer;
 }
 

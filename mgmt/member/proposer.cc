@@ -52,7 +52,8 @@ Json Proposer::commit(const Json& command) const {
   }
   if (missing.empty()) missing = peers_.find_unreachable();
   Json result = refused_command(
-      in_doubt ? "The change was begun, and happens or not when there is a majority again, on all nodes alike: " +
+      in_doubt ? "The change was submitted, but not confirmed. It may or may not take effect when the cluster has a "
+                 "majority again. Currently, " +
                      quorum_.why_nobody_leads(missing)
                : quorum_.no_majority_error(missing));
   result["missing"] = missing;
@@ -62,13 +63,13 @@ Json Proposer::commit(const Json& command) const {
 
 Json Proposer::commit_here(const Json& command) const {
   const auto running = log_.get();
-  if (!running) return refused_command("The node is changing its part in the cluster. Try again in a moment.");
+  if (!running) return refused_command("This server's role in the cluster is changing. Try again in a moment.");
   // A command ahead of the one that creates the cluster would be refused. A command ahead of the one that completes a
   // recovery would be lost.
   const std::string op = command.value("op", "");
   if ((!applier_.has_cluster() || intent_.exists()) && op != kInfoOf<ClusterInit>.op &&
       op != kInfoOf<ClusterReplace>.op) {
-    Json result = refused_command("This node does not lead the cluster yet.");
+    Json result = refused_command("This server is not the cluster's leader yet.");
     result["not_leading"] = true;
     return result;
   }
@@ -86,11 +87,11 @@ Json Proposer::commit_here(const Json& command) const {
   }
   if (outcome == Outcome::kNoSpace)
     return refused_command("Nothing was changed: the file system of " + local_.options().state_dir + " is full on " +
-                           voters_without_space() + ". Make room there.");
+                           voters_without_space() + ". Free some space there.");
   Json result = refused_command(
       outcome == Outcome::kNotLeading
-          ? "This node does not lead the cluster."
-          : "The cluster lost its leader while it took the change: the change has happened, or not, on all nodes alike.");
+          ? "This server is not the cluster's leader."
+          : "The cluster lost its leader during the change, so the change may or may not have taken effect.");
   result[outcome == Outcome::kNotLeading ? "not_leading" : "in_doubt"] = true;
   return result;
 }

@@ -48,22 +48,23 @@ int64_t Quorum::election_deadline_ms() const {
 }
 
 std::string Quorum::no_majority_error(const std::vector<std::string>& missing) const {
-  return "Nothing was changed: a change needs a majority of the voters, and " + why_nobody_leads(missing);
+  return "Nothing was changed: a change requires a majority of the voters, but " + why_nobody_leads(missing);
 }
 
 std::string Quorum::why_nobody_leads(const std::vector<std::string>& missing) const {
   if (const std::string trouble = log_.trouble(); !trouble.empty())
-    return "this node's own log is closed: " + trouble + " Mend that, or give the command to another node.";
+    return "this server cannot use its cluster log. " + trouble +
+           " Fix this problem, or run the command on another server.";
   const auto known = local_.state();
   const Identity me = local_.identity();
   if (known->cluster.is_none() && me.standing == Identity::Standing::kJoining && me.contacts.empty())
-    return "this node has lost the cluster's state, and has no peers that could know it. Bring it back: voldctl restore "
-           "FILE, with a backup, or with one made of the bricks (voldctl backup FILE --from-bricks). To begin without "
-           "its volumes instead, remove " +
-           local_.options().conf_dir + "/bricks and start voldmgmt again.";
+    return "this server has lost the cluster state, and there is no other server to fetch it from. Restore a backup "
+           "with `voldctl restore FILE`. If you have no backup, create one from the bricks with `voldctl backup "
+           "FILE --from-bricks`. To start over without the volumes instead, remove " +
+           local_.options().conf_dir + "/bricks and restart voldmgmt.";
   if (known->cluster.is_none())
-    return "this node does not know the cluster's state, and no other node has told it yet. Start voldmgmt on the others; "
-           "if all of them have lost it: voldctl restore.";
+    return "this server does not have the cluster state, and has not received it from another server yet. Start "
+           "voldmgmt on the other servers. If all of them have lost the state, use `voldctl restore`.";
   std::vector<std::string> without_log;
   for (const auto& [id, peer] : known->peers) {
     if (std::find(missing.begin(), missing.end(), peer.name) != missing.end()) continue;
@@ -72,17 +73,18 @@ std::string Quorum::why_nobody_leads(const std::vector<std::string>& missing) co
     if (answer && reports_empty_log(*answer)) without_log.push_back(peer.name);
     const std::string trouble = answer ? answer->value("log", Json::object()).value("trouble", "") : "";
     if (!trouble.empty())
-      return "the log of " + peer.name + " is closed: " + trouble + " Mend that." +
-             (missing.empty() ? "" : " These peers do not answer: " + joined(missing) + ".");
+      return "peer " + peer.name + " cannot use its cluster log. " + trouble + " Fix this problem first." +
+             (missing.empty() ? "" : " These peers do not respond: " + joined(missing) + ".");
   }
-  const std::string lost_logs = without_log.empty() ? "" : "these have lost their logs: " + joined(without_log);
+  const std::string lost_logs =
+      without_log.empty() ? "" : "these peers have lost their cluster logs: " + joined(without_log);
   if (missing.empty())
-    return (without_log.empty() ? "they have not agreed on a leader yet"
-                                : lost_logs + ", and the newest is being looked for") +
+    return (without_log.empty() ? "no leader has been elected yet"
+                                : lost_logs + ". The cluster is searching for the most recent copy") +
            ". Try again in a moment.";
-  return "these peers do not answer: " + joined(missing) + (without_log.empty() ? "" : "; " + lost_logs) +
-         ". Start voldmgmt where it does not answer; if they are lost for good: voldctl peer recover. If they have "
-         "new addresses: voldctl peer set-address.";
+  return "these peers do not respond: " + joined(missing) + (without_log.empty() ? "" : "; " + lost_logs) +
+         ". Start voldmgmt on the peers that do not respond. If they are permanently lost, use `voldctl peer "
+         "recover`. If their addresses have changed, use `voldctl peer set-address`.";
 }
 
 }  // namespace voldfs::mgmt

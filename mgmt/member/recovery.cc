@@ -48,7 +48,7 @@ bool can_elect(const std::set<uint64_t>& voters, const ConsensusStatus& status) 
 
 Explained<Json> Recovery::recover(const std::vector<std::string>& lost_names, const std::string& command_id) {
   const auto id = command_id.empty() ? Id::random() : Id::parse(command_id);
-  if (!id) return explain("The id of a recovery is a UUID.");
+  if (!id) return explain("The recovery id must be a UUID.");
   if (const auto before = local_.result_of(id->uuid())) return *before;
   const Identity me = local_.identity();
   const auto known = local_.state();
@@ -56,22 +56,25 @@ Explained<Json> Recovery::recover(const std::vector<std::string>& lost_names, co
   for (const std::string& name : lost_names) {
     const Peer* peer = known->peer_named(name);
     if (!peer) return explain(no_peer(name));
-    if (peer->id == me.node) return explain("Run this on a node that is not lost.");
+    if (peer->id == me.node) return explain("You listed this server as lost. Run the command on a surviving server.");
     lost.insert(peer->id);
   }
   const std::weak_ptr<Consensus> examined = log_.get();
   const ConsensusStatus status = log_.status();
   if (status.leader != 0)
-    return explain("The cluster has a majority: nothing needs to be recovered. To remove a peer: voldctl peer detach.");
+    return explain(
+        "The cluster has a majority, so no recovery is needed. To remove a peer, use `voldctl peer detach`.");
   const Survey survey = survey_peers();
   if (!log_.is_empty() && survey.newest->retired.contains(me.voter))
-    return explain("The cluster went on without this node, and other nodes know more of it: run this there.");
+    return explain(
+        "The cluster has continued without this server, and other servers have a newer state. Run the command on "
+        "one of them.");
   std::erase_if(lost, [&](const Id& peer) { return !survey.newest->peer(peer); });  // detached meanwhile
   if (auto safe = check_survivors(survey, me.node, status, lost); !safe) return explain(safe.error());
   if (auto begun = begin(examined, *survey.newest, lost, id->uuid()); !begun) return explain(begun.error());
   const std::optional<Json> result = local_.await_result(*id, kFinishTimeout);
   local_.clear_seed_command_id();
-  if (!result) return explain("The recovery was begun and is not finished yet: it goes on by itself.");
+  if (!result) return explain("The recovery has started, and continues in the background.");
   return *result;
 }
 
@@ -89,20 +92,23 @@ Explained<void> Recovery::check_survivors(const Survey& survey, const Id& me, co
     }
     if (is_named && ping)
       return explain("Peer " + peer.name +
-                     " answers, so it is not lost. Recovering without it would split the cluster in two.");
+                     " is still responding, so it is not lost. Recovering without it would split the cluster in two.");
     if (is_named || peer.role != PeerRole::kVoter) continue;
     if (!ping)
-      return explain("Peer " + peer.name + " is a voter too, does not answer (" + ping.error() +
-                     ") and was not named as lost: start voldmgmt there, or name it as well if it is lost for good.");
+      return explain(
+          "Peer " + peer.name + " is also a voter and does not respond (" + ping.error() +
+          "), but you did not list it as lost. Start voldmgmt there, or add it to the list if it is permanently "
+          "lost.");
     if (reports_closed_log(*ping))
       return explain(
           "Peer " + peer.name +
-          " answers, and has no log open, so that it cannot tell what it knows. Try again in a moment; if it "
-          "stays so, its daemon's log says why.");
+          " responds, but its cluster log is not open, so its state cannot be checked. Try again in a moment. If "
+          "the problem persists, see the voldmgmt log on that peer.");
     if (rank_of(*ping) > mine)
       return explain(
-          "Peer " + peer.name +
-          ", which is not lost, knows more than this node: run this there, so that nothing is undone that need not be.");
+          "Server " + peer.name +
+          " has a newer cluster state than this server. Run the command there, so that its newer changes are not "
+          "lost.");
   }
   return {};
 }
@@ -164,7 +170,7 @@ Recovery::Survey Recovery::survey_peers() const {
     auto theirs = ClusterState::from_json(answer ? answer->value("state", Json()) : Json());
     if (theirs && theirs->cluster == survey.newest->cluster && theirs->version > survey.newest->version)
       survey.newest = std::make_shared<const ClusterState>(std::move(*theirs));
-    else survey.pings[ahead->id] = explain("It does not tell its state.");
+    else survey.pings[ahead->id] = explain("It did not send its cluster state.");
   }
 }
 
@@ -173,14 +179,14 @@ Explained<void> Recovery::begin(const std::weak_ptr<Consensus>& examined, const 
                                 const std::set<Id>& lost, const std::string& command_id) {
   const auto held = lifecycle_.lock();
   if (!log_.is_still_open(examined) || log_.status().leader != 0)
-    return explain("The cluster has changed while its nodes were asked. Try again in a moment.");
+    return explain("The cluster changed while its servers were being checked. Try again in a moment.");
   const Identity me = local_.identity();
   const bool is_empty = log_.is_empty();
   spdlog::warn("goes_on_without_majority lost={} log={} version={}", lost.size(), is_empty ? "new" : "own",
                newest.version);
   const Peer* const listed = newest.peer(me.node);
   if (is_empty) {
-    if (!listed) return explain("This node is not a peer of the cluster any more.");
+    if (!listed) return explain("This server is no longer a member of the cluster.");
     return lifecycle_.seed(held, newest, *listed, command_id);
   }
   ClusterReplace command{

@@ -66,7 +66,7 @@ class UnixListener : public httplib::Server {
     const auto address = unix_address(path);
     if (!address) return explain(address.error());
     const auto other = connect_unix(path, {.tv_sec = 1, .tv_usec = 0});
-    if (other || other.error().code == EAGAIN) return explain("Another voldmgmt listens on " + path + " already.");
+    if (other || other.error().code == EAGAIN) return explain("Another voldmgmt is already listening on " + path + ".");
     ::unlink(path.c_str());
     unique_fd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
     // The file gets the socket's own mode (unix_bind() in the kernel). A umask would be that of all threads.
@@ -126,7 +126,8 @@ void answer_plain(const SSL* ssl) {
   while (::recv(fd, request, sizeof request, MSG_DONTWAIT) > 0) {
   }  // what is left unread would take the answer away
   static constexpr std::string_view body =
-      "{\"error\":\"This port speaks TLS alone: https://. The certificate of the cluster's authority is in /etc/voldfs/authority.pem on each node.\"}\n";
+      "{\"error\":\"This port requires TLS. Use https://, with the CA certificate in /etc/voldfs/authority.pem "
+      "on any server.\"}\n";
   const std::string answer =
       "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: " +
       std::to_string(body.size()) + "\r\n\r\n" + std::string(body);
@@ -158,27 +159,29 @@ std::string where_text(const HttpTarget& target) {
 std::string no_answer(const HttpTarget& target, const Tls::Other& other, httplib::Error error) {
   const std::string where = where_text(target);
   if (other.verdict == Tls::Other::Verdict::kForeign)
-    return "What answers at " + where + " does not know the cluster's secret.";
+    return "The server at " + where + " does not have the cluster's secret.";
   if (other.verdict == Tls::Other::Verdict::kElsewhere)
-    return "What answers at " + where + " is the node of another address.";
+    return "The server that responds at " + where + " has a certificate for a different address.";
   if (error == httplib::Error::SSLConnection)
-    return "What listens at " + where +
-           " speaks no TLS, or not in time: is it another program, or a voldmgmt of another version?";
+    return "The TLS handshake with " + where +
+           " failed or timed out. Another program, or a different release of voldmgmt, may be listening on that "
+           "port.";
   if (error == httplib::Error::Connection)
-    return "Nobody listens at " + where +
-           ", or cannot be reached: does voldmgmt run there, and is its port open?";
+    return "Cannot connect to " + where +
+           ". Check that voldmgmt is running there, and that the firewall allows its port.";
   if (error == httplib::Error::Canceled)
-    return "The answer of voldmgmt at " + where + " is larger than " + size_limit_text(kStateJson.size_max) + ".";
-  if (error == httplib::Error::Read) return "voldmgmt at " + where + " has not answered, or not in time.";
-  return "No answer from voldmgmt at " + where + " (" + httplib::to_string(error) + ").";
+    return "The reply from voldmgmt at " + where + " is larger than " + size_limit_text(kStateJson.size_max) + ".";
+  if (error == httplib::Error::Read)
+    return "voldmgmt at " + where + " did not respond in time, or closed the connection.";
+  return "No response from voldmgmt at " + where + " (" + httplib::to_string(error) + ").";
 }
 
 std::string webhook_failure(httplib::Error error) {
   switch (error) {
-    case httplib::Error::Connection: return "its host is unknown, or nobody listens there";
-    case httplib::Error::ConnectionTimeout: return "its host does not answer";
-    case httplib::Error::SSLConnection: return "it speaks no TLS, or not in time";
-    default: return "it has not answered in HTTP, or not in time";
+    case httplib::Error::Connection: return "its host is unknown or refused the connection";
+    case httplib::Error::ConnectionTimeout: return "its host does not respond";
+    case httplib::Error::SSLConnection: return "the TLS handshake failed or timed out";
+    default: return "it did not send a valid HTTP response in time";
   }
 }
 
@@ -231,7 +234,9 @@ struct HttpServer::Impl {
     }
     out.status = 401;
     out.set_content(
-        "{\"error\":\"This needs a credential: the header Authorization: Bearer TOKEN, with the api_token that `voldctl peer token --json` prints on a node (not the token, which is the secret of the cluster itself).\"}\n",
+        "{\"error\":\"Authentication is required. Send the header Authorization: Bearer TOKEN, where TOKEN is "
+        "the api_token field of `voldctl peer token --json` on a server. Do not send the token field, which is "
+        "the cluster's secret.\"}\n",
         "application/json");
     return httplib::Server::HandlerResponse::Handled;
   }
@@ -325,7 +330,7 @@ Explained<std::unique_ptr<HttpServer>> HttpServer::on_tcp(const std::string& add
   server.set_socket_options(set_options);
   if (!server.bind_tcp(address, port))
     return explain("Could not listen on " + endpoint_text(address, port) +
-                   ": the address is not of this machine, or another program has the port.");
+                   ": the address does not belong to this server, or another program is using the port.");
   impl->run();
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
 }
@@ -333,7 +338,7 @@ Explained<std::unique_ptr<HttpServer>> HttpServer::on_tcp(const std::string& add
 Explained<HttpReply> http_call(const HttpTarget& target, const std::string& method, const std::string& path,
                                const std::string& body, int timeout_ms) {
   if (target.unix_socket.empty() && cut_off(target.address))
-    return explain("No answer from voldmgmt at " + target.address + " (a test has cut the way).");
+    return explain("No response from voldmgmt at " + target.address + " (a test has blocked the connection).");
   Tls::Other other{target.address};  // outlives the client
   std::unique_ptr<httplib::ClientImpl> client;
   if (!target.unix_socket.empty()) {
@@ -395,8 +400,9 @@ Explained<void> http_post_url(const std::string& url, const std::string& body, i
   if (result) status = result->status;
   if (!certificate.fault().empty()) return explain(certificate.fault());
   if (status == 0) return explain(webhook_failure(result.error()));
-  if (status / 100 == 3) return explain("answered " + std::to_string(status) + "; redirections are not followed");
-  if (status / 100 != 2) return explain("answered " + std::to_string(status));
+  if (status / 100 == 3)
+    return explain("it responded with HTTP status " + std::to_string(status) + "; redirects are not followed");
+  if (status / 100 != 2) return explain("it responded with HTTP status " + std::to_string(status));
   return {};
 }
 

@@ -29,7 +29,7 @@ int ServerCertificateCheck::verify(X509_STORE_CTX* chain, void* self) {
   if (::X509_check_ip_asc(certificate, host, 0) == 1 ||
       ::X509_check_host(certificate, host, 0, X509_CHECK_FLAG_ALWAYS_CHECK_SUBJECT, nullptr) == 1)
     return 1;
-  check.fault_ = "its certificate is not for " + check.host_;
+  check.fault_ = "its certificate is not valid for " + check.host_;
   ::X509_STORE_CTX_set_error(chain, X509_V_ERR_HOSTNAME_MISMATCH);
   return 0;
 }

@@ -85,15 +85,15 @@ Explained<void> Tls::prepare_openssl() {
       spdlog::warn("fips_module_bypassed reason=\"the module lacks Ed25519, and the cluster needs it\"");
   }
   if (!new_ed25519_key())
-    return explain("This host's OpenSSL has no Ed25519 (" + openssl_reason() +
-                   "), which the cluster's certificates need. Activate OpenSSL's default provider in openssl.cnf.");
+    return explain("OpenSSL on this machine does not support Ed25519 (" + openssl_reason() +
+                   "), which the cluster's certificates require. Activate OpenSSL's default provider in openssl.cnf.");
   const Tls trial(std::string(kClusterSecretSize, '0'), "trial", "0.0.0.0");
   const OpenSslPtr<SSL_CTX> context(::SSL_CTX_new(::TLS_method()));
   if (context && allow_cluster_tls(context.get()) &&
       ::SSL_CTX_use_certificate(context.get(), trial.certificate_.get()) == 1)
     return {};
-  return explain("This host's OpenSSL refuses TLS 1.3 with Ed25519 certificates (" + openssl_reason() +
-                 "), which the cluster needs. Choose a crypto policy with a security level of at most 3.");
+  return explain("OpenSSL on this machine refuses TLS 1.3 with Ed25519 certificates (" + openssl_reason() +
+                 "), which the cluster requires. Choose a crypto policy with a security level of at most 3.");
 }
 
 Tls::Tls(std::string_view secret, const std::string& name, const std::string& address) {

@@ -20,7 +20,7 @@ TlsStream::Status TlsStream::shake_hands() {
   if (done == 1) return Status::kDone;
   if (::SSL_get_error(ssl_.get(), done) == SSL_ERROR_WANT_READ) return Status::kWaiting;
   const char* reason = ::ERR_reason_error_string(::ERR_peek_last_error());
-  trouble_ = reason ? reason : "the other end hung up";
+  trouble_ = reason ? reason : "the other side closed the connection";
   return Status::kBroken;
 }
 

@@ -164,8 +164,8 @@ void Consensus::Impl::make_machine() {
     const auto snapshot = without_sum({static_cast<const char*>(buffer->base), buffer->len});
     if (!snapshot) {
       spdlog::error("snapshot_damaged directory={}", self.options.directory);
-      self.failure.sentence =
-          "The snapshot in " + self.options.directory + " is damaged: its checksum is not that of its content.";
+      self.failure.sentence = "The snapshot of the cluster state in " + self.options.directory +
+                              " is damaged: its checksum does not match.";
       return static_cast<int>(RAFT_CORRUPT);
     }
     const auto restored = self.machine.restore(*snapshot);
@@ -181,8 +181,7 @@ void Consensus::Impl::make_machine() {
 // The log is closed, and whoever opens it again learns what is on its disk.
 void Consensus::Impl::give_up(const std::string& reason) {
   if (std::exchange(given_up, true)) return;
-  const std::string trouble =
-      "The disk of " + options.directory + " does not take what is written to it (" + reason + ").";
+  const std::string trouble = "Cannot write to " + options.directory + " (" + reason + ").";
   spdlog::error("log_closed reason=\"{}\" next=\"opened again when the disk takes it\"", trouble);
   {
     const std::lock_guard lock(mutex);
@@ -204,7 +203,7 @@ bool Consensus::Impl::open() {
   io.version = 1;
   if (const int failed = raft_uv_init(&io, &loop, options.directory.c_str(), transport->get())) {
     transport->get()->close(transport->get(), [](raft_uv_transport*) {});
-    return fail_with("The log could not be opened", failed, io.errmsg);
+    return fail_with("The cluster log could not be opened", failed, io.errmsg);
   }
   raft_uv_set_segment_size(&io, kSegmentSize);
   raft_uv_set_connect_retry_delay(&io, kConnectRetryMs);
@@ -214,7 +213,7 @@ bool Consensus::Impl::open() {
   if (const int failed = raft_init(&raft, &io, &fsm, options.voter, address_of(options.voter).c_str())) {
     transport->get()->close(transport->get(), [](raft_uv_transport*) {});
     raft_uv_close(&io);
-    return fail_with("The log could not be opened", failed, io.errmsg);
+    return fail_with("The cluster log could not be opened", failed, io.errmsg);
   }
   raft.data = this;
   raft_open = true;
@@ -228,7 +227,7 @@ bool Consensus::Impl::begin_alone() {
   int failed = raft_configuration_add(&configuration, options.voter, address_of(options.voter).c_str(), RAFT_VOTER);
   if (!failed) failed = options.recover ? raft_recover(&raft, &configuration) : raft_bootstrap(&raft, &configuration);
   raft_configuration_close(&configuration);
-  return failed ? fail_with("The log could not be begun", failed, raft_errmsg(&raft)) : true;
+  return failed ? fail_with("The cluster log could not be initialized", failed, raft_errmsg(&raft)) : true;
 }
 
 bool Consensus::Impl::start_log() {
@@ -242,10 +241,12 @@ bool Consensus::Impl::start_log() {
   raft_seed(&raft, static_cast<unsigned>(options.voter ^ static_cast<uint64_t>(boottime_ms())));
   if ((options.bootstrap || options.recover) && !begin_alone()) return false;
   io.wrap();
-  if (const int failed = raft_start(&raft)) return fail_with("The log could not be read", failed, raft_errmsg(&raft));
+  if (const int failed = raft_start(&raft))
+    return fail_with("The cluster log could not be read", failed, raft_errmsg(&raft));
   if (io.forgotten()) {
     failure.forgotten = true;
-    failure.sentence = "The log in " + options.directory + " knows less than this node has promised to its peers.";
+    failure.sentence = "The cluster log in " + options.directory +
+                       " is missing votes or entries that this server has already confirmed to the other servers.";
     return false;
   }
   return true;

@@ -47,7 +47,7 @@ Explained<sockaddr_storage> socket_address(const Endpoint& endpoint) {
     return address;
   if (uv_ip6_addr(endpoint.address.c_str(), endpoint.port, reinterpret_cast<sockaddr_in6*>(&address)) == 0)
     return address;
-  return explain("\"" + endpoint.address + "\" is not an address literal.");
+  return explain("\"" + endpoint.address + "\" is not an IP address.");
 }
 
 }  // namespace
@@ -439,8 +439,8 @@ Explained<void> RaftTransport::bind() {
   // libuv tells of a used address in uv_listen() alone; this is the same call, and libraft's own follows.
   if (!failed) failed = uv_listen(reinterpret_cast<uv_stream_t*>(listener), kBacklog, Impl::on_connection);
   if (failed)
-    return explain("Could not listen on " + endpoint_text(listen.address, listen.port) + ": " +
-                   uv_strerror(failed) + ". Is another voldmgmt running, or another program on this port?");
+    return explain("Could not listen on " + endpoint_text(listen.address, listen.port) + ": " + uv_strerror(failed) +
+                   ". Check whether another voldmgmt or another program is using this port.");
   return {};
 }
 

@@ -49,12 +49,13 @@ Explained<void> Taken::check_path(const Peer& peer, const std::string& path) con
   if (found == of_.end()) return {};
   for (const Place& other : found->second.places) {
     if (!nested(other.path, path)) continue;
-    if (other.path == path && other.is_new) return explain("Brick " + peer.name + ":" + path + " was named twice.");
+    if (other.path == path && other.is_new) return explain("Brick " + peer.name + ":" + path + " was specified twice.");
     if (other.path == path)
       return explain("Brick " + peer.name + ":" + path + " is already part of volume " + std::string(other.volume) +
-                     ": choose another directory.");
+                     ". Choose another directory.");
     return explain("Brick " + peer.name + ":" + path + " and brick " + peer.name + ":" + std::string(other.path) +
-                   " of volume " + std::string(other.volume) + " lie in each other: choose a directory beside it.");
+                   " of volume " + std::string(other.volume) +
+                   " are nested. A brick cannot be inside another brick, so choose another directory.");
   }
   return {};
 }
@@ -73,22 +74,22 @@ Explained<uint16_t> Taken::free_port(const Peer& peer, uint16_t wanted) const {
     if (!used(port)) return port;
   }
   return explain("Peer " + peer.name +
-                 " has no port left for another brick. Start voldmgmt there with another --brick_port_first.");
+                 " has no free port for another brick. Restart voldmgmt there with a different --brick_port_first.");
 }
 
 Explained<void> place_brick(const ClusterState& state, Taken& taken, Volume& volume, dht::BrickEntry& brick,
                             const NewBrick& place) {
-  if (place.peer.is_none()) return explain("A brick has an id and a peer.");
+  if (place.peer.is_none()) return explain("A brick must have an id and a peer.");
   const Peer* peer = state.peer(place.peer);
   if (!peer) return explain("Peer " + place.peer.uuid() + " is not in this cluster.");
   if (peer->witness)
-    return explain("Peer " + peer->name + " is a witness and holds no bricks: name a directory of another peer.");
+    return explain("Peer " + peer->name + " is a witness and cannot host bricks. Choose a directory on another peer.");
   brick.node = peer->name;
   brick.host = peer->address;
   brick.path = place.path;
   brick.unix_socket = place.unix_socket.value_or("");
   if (brick.path.size() < 2 || brick.path[0] != '/' || brick.path.size() > 1024)
-    return explain("A brick's path is absolute, as in HOST:/data/brick1.");
+    return explain("A brick path must be absolute, as in HOST:/data/brick1, and at most 1024 bytes long.");
   if (auto free = taken.check_path(*peer, brick.path); !free) return free;
   const auto port = taken.free_port(*peer);
   if (!port) return explain(port.error());
@@ -100,8 +101,8 @@ Explained<void> place_brick(const ClusterState& state, Taken& taken, Volume& vol
 }
 
 Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const NewBrick& place) {
-  if (place.id.is_none()) return explain("A brick has an id and a peer.");
-  if (volume.map.brick(place.id)) return explain("A brick id was given twice.");
+  if (place.id.is_none()) return explain("A brick must have an id and a peer.");
+  if (volume.map.brick(place.id)) return explain("A brick id was specified twice.");
   dht::BrickEntry brick;
   brick.id = place.id;
   brick.ordinal = next_ordinal(volume.map);
@@ -114,8 +115,9 @@ Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volum
 Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const NewBrick& place) {
   dht::BrickEntry placed;
   placed.id = place.id;
-  if (placed.id.is_none()) return explain("A brick has an id and a peer.");
-  if (volume.map.brick(placed.id) || volume.owners.contains(placed.id)) return explain("A brick id was given twice.");
+  if (placed.id.is_none()) return explain("A brick must have an id and a peer.");
+  if (volume.map.brick(placed.id) || volume.owners.contains(placed.id))
+    return explain("A brick id was specified twice.");
   if (auto done = place_brick(state, taken, volume, placed, place); !done) return explain(done.error());
   return placed.members().front();
 }

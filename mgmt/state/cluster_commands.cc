@@ -11,7 +11,7 @@ namespace voldfs::mgmt {
 namespace {
 
 Explained<Peer*> peer_at(ClusterState& state, const Id& id) {
-  if (id.is_none()) return explain("peer is no UUID.");
+  if (id.is_none()) return explain("The field \"peer\" is not a UUID.");
   const auto found = state.peers.find(id);
   if (found == state.peers.end()) return explain(no_peer(id.uuid()));
   return &found->second;
@@ -22,12 +22,13 @@ Explained<void> check_unique(const ClusterState& state, const Peer& peer) {
   for (const auto& [id, other] : state.peers) {
     if (id == peer.id) continue;
     if (other.name == peer.name)
-      return explain("Another peer has the name " + peer.name +
-                     " already. Rename that one first: voldctl peer rename " + peer.name + " NEWNAME.");
+      return explain("Another peer is already named " + peer.name + ". Rename that peer first: voldctl peer rename " +
+                     peer.name + " NEWNAME.");
     if (other.address == peer.address && (other.api_port == peer.api_port || other.raft_port == peer.raft_port))
-      return explain("Peer " + other.name + " has the address " + peer.address +
-                     " already. If it has moved, say so first: voldctl peer set-address " + other.name + " ADDRESS.");
-    if (other.voter == peer.voter) return explain("Peer " + other.name + " has this voter number already.");
+      return explain("Peer " + other.name + " already has the address " + peer.address +
+                     ". If its address has changed, update it first: voldctl peer set-address " + other.name +
+                     " ADDRESS.");
+    if (other.voter == peer.voter) return explain("Peer " + other.name + " already has this voter number.");
   }
   return {};
 }
@@ -73,7 +74,7 @@ Explained<void> check_ports(const ClusterState& state, const Id& peer) {
       const auto [other, is_first] = taken.try_emplace(brick.port, name);
       if (!is_first)
         return explain("On " + moved.address + ", bricks of the volumes " + std::string(other->second) + " and " +
-                       name + " would both have the port " + std::to_string(brick.port) + ".");
+                       name + " would both use port " + std::to_string(brick.port) + ".");
     }
   }
   return {};
@@ -82,17 +83,17 @@ Explained<void> check_ports(const ClusterState& state, const Id& peer) {
 // Of a command that admits a node, which will read the whole log.
 Explained<void> check_format(const ClusterState& state, const PeerAdd& command) {
   if (state.commands_format == 0 || command.commands_format.value_or(0) >= state.commands_format) return {};
-  return explain(
-      "The node at " + command.peer.address +
-      " runs an older voldmgmt, which cannot follow the changes that this cluster has had. Update it there first.");
+  return explain("The server at " + command.peer.address +
+                 " runs an older release, which does not support features that this cluster uses. Update voldfs there "
+                 "first.");
 }
 
 }  // namespace
 
 // The first command of a new cluster, by its only node.
 Explained<Json> ClusterInit::apply(ClusterState& state) const {
-  if (!state.cluster.is_none()) return explain("The cluster is set up already.");
-  if (cluster.is_none() || incarnation.is_none()) return explain("A cluster has an id and an incarnation.");
+  if (!state.cluster.is_none()) return explain("The cluster is already set up.");
+  if (cluster.is_none() || incarnation.is_none()) return explain("A cluster must have an id and an incarnation.");
   state.cluster = cluster;
   state.incarnation = incarnation;
   state.peers[peer.id] = peer;
@@ -131,9 +132,9 @@ void begin_incarnation(const ClusterState& state, ClusterState& replaced, const 
 // ever. With a new incarnation, every map becomes a descendant of what it was. With `blank`, only at the beginning of a
 // log.
 Explained<Json> ClusterReplace::apply(ClusterState& present) const {
-  if (!state.has_value() && !incarnation.has_value()) return explain("Nothing is to be replaced.");
+  if (!state.has_value() && !incarnation.has_value()) return explain("The command specifies nothing to replace.");
   if (blank.value_or(false) && !present.cluster.is_none())
-    return explain("The log is not a new one: it has a cluster already.");
+    return explain("The cluster log is not empty: it already contains a cluster.");
   ClusterState replaced = state.value_or(present);
   if (!present.cluster.is_none() && replaced.cluster != present.cluster)
     return explain("This is the state of another cluster (" + replaced.cluster.uuid() + ").");
@@ -153,16 +154,16 @@ Explained<Json> ClusterReplace::apply(ClusterState& present) const {
   }
   for (const Id& id : lost.value_or({})) {
     const auto found = replaced.peers.find(id);
-    if (found == replaced.peers.end()) return explain("A lost peer that is not in this cluster was named.");
+    if (found == replaced.peers.end()) return explain("A peer that was listed as lost is not in this cluster.");
     replaced.retired.insert(found->second.voter);  // its bricks stay in the maps: the node is the way to their files
   }
   for (auto& [id, peer] : replaced.peers) {
     if (replaced.retired.contains(peer.voter)) peer.role = PeerRole::kStandby;
   }
   if (voters(replaced) == 0) fill_voters(replaced);
-  if (voters(replaced) == 0) return explain("Nobody would be left that has a vote.");
+  if (voters(replaced) == 0) return explain("No voter would remain in the cluster.");
   if (incarnation.has_value()) {
-    if (incarnation->is_none()) return explain("incarnation is no UUID.");
+    if (incarnation->is_none()) return explain("The field \"incarnation\" is not a UUID.");
     begin_incarnation(present, replaced, *incarnation);
   }
   if (!present.cluster.is_none()) {
@@ -177,12 +178,13 @@ Explained<Json> ClusterReplace::apply(ClusterState& present) const {
 // Adds it, as a voter while there are fewer than kVotersMax.
 Explained<Json> PeerAdd::apply(ClusterState& state) const {
   if (state.retired.contains(peer.voter))
-    return explain("The node " + peer.name + " has lost its memory of past votes and needs a new voter number.");
+    return explain("Server " + peer.name +
+                   " has lost the record of its earlier votes, and requires a new voter number.");
   if (const Peer* there = state.peer(peer.id); there && *there == peer) return Json::object();
-  if (state.peers.contains(peer.id)) return explain("The node " + peer.name + " is in this cluster already.");
+  if (state.peers.contains(peer.id)) return explain("Server " + peer.name + " is already in this cluster.");
   if (auto known = check_format(state, *this); !known) return explain(known.error());
   if (state.peers.size() >= kPeersMax)
-    return explain("A cluster has at most " + std::to_string(kPeersMax) +
+    return explain("A cluster can have at most " + std::to_string(kPeersMax) +
                    " peers. Detach one first: voldctl peer detach HOST.");
   if (auto unique = check_unique(state, peer); !unique) return explain(unique.error());
   const PeerRole role = voters(state) < kVotersMax ? PeerRole::kVoter : PeerRole::kStandby;
@@ -192,27 +194,30 @@ Explained<Json> PeerAdd::apply(ClusterState& state) const {
 
 // Refused while it holds bricks. A peer that is not there is gone already.
 Explained<Json> PeerRemove::apply(ClusterState& state) const {
-  if (peer.is_none()) return explain("peer is no UUID.");
+  if (peer.is_none()) return explain("The field \"peer\" is not a UUID.");
   const auto found = state.peers.find(peer);
   if (found == state.peers.end()) return Json{{"already", true}};
   const Peer& leaving = found->second;
   if (state.peers.size() == 1)
     return explain(
-        "The last peer of a cluster cannot be detached from it. Another cluster takes it in by a command given there: voldctl peer probe " +
+        "The last peer of a cluster cannot be detached. To move it to another cluster, run this command in that "
+        "cluster: voldctl peer probe " +
         leaving.address + ".");
   for (const auto& [name, volume] : state.volumes) {
     for (const auto& [brick, owner] : volume->owners) {
       if (owner == peer && volume->map.is_replicated())
-        return explain("Peer " + leaving.name + " holds a brick of volume " + name +
-                       ". Replace it first: voldctl volume replace-brick " + name + " OLD NEW start.");
+        return explain("Peer " + leaving.name + " has a brick of volume " + name +
+                       ". Replace the brick first: voldctl volume replace-brick " + name + " OLD NEW start.");
       if (owner == peer)
-        return explain("Peer " + leaving.name + " holds a brick of volume " + name +
-                       ". Another machine can take its place, with its disks: voldctl peer probe ADDRESS --replace=" +
-                       leaving.name + ". Otherwise delete the volume first.");
+        return explain(
+            "Server " + leaving.name + " has a brick of volume " + name +
+            ". To replace the server with a new one that has its disks, run: voldctl peer probe ADDRESS --replace=" +
+            leaving.name + ". Otherwise, delete the volume first.");
     }
   }
   if (leaving.role == PeerRole::kVoter && voters(state) == 1)
-    return explain("Peer " + leaving.name + " is the last voter: make another peer a voter first.");
+    return explain("Peer " + leaving.name +
+                   " is the last voter. Make another peer a voter first: voldctl peer set-role HOST voter.");
   state.retired.insert(leaving.voter);
   state.peers.erase(found);
   fill_voters(state);
@@ -240,17 +245,19 @@ Explained<void> PeerSetAddress::check_limits(const ClusterState& after) const {
 Explained<Json> PeerSetRole::apply(ClusterState& state) const {
   const auto found = peer_at(state, peer);
   if (!found) return explain(found.error());
-  if (role != PeerRole::kVoter && role != PeerRole::kStandby) return explain("A peer is a voter or a standby.");
+  if (role != PeerRole::kVoter && role != PeerRole::kStandby) return explain("The role must be voter or standby.");
   size_t others = 0;
   for (const auto& [id, other] : state.peers) others += id != peer && other.role == PeerRole::kVoter;
   if (role == PeerRole::kStandby && others == 0)
-    return explain("The last voter must stay one. Make another peer a voter first: voldctl peer set-role HOST voter.");
+    return explain(
+        "The last voter cannot become a standby. Make another peer a voter first: voldctl peer set-role HOST "
+        "voter.");
   if (role == PeerRole::kVoter && state.retired.contains((*found)->voter))
-    return explain("Peer " + (*found)->name + " was given up as lost, and its vote is refused. Take it in again: " +
+    return explain("Peer " + (*found)->name + " was declared lost, so it cannot vote. To add it again, run: " +
                    "voldctl peer probe " + (*found)->address + " --replace=" + (*found)->name + ".");
   if (role == PeerRole::kVoter && others >= kVotersMax)
-    return explain("There are at most " + std::to_string(kVotersMax) +
-                   " voters. Make one of them a stand-by first: voldctl peer set-role HOST standby.");
+    return explain("A cluster can have at most " + std::to_string(kVotersMax) +
+                   " voters. Make one of them a standby first: voldctl peer set-role HOST standby.");
   const PeerRole wanted = role == PeerRole::kVoter ? PeerRole::kVoter : PeerRole::kStandby;
   return done(std::exchange((*found)->role, wanted) == wanted);
 }
@@ -260,9 +267,10 @@ Explained<Json> PeerRenew::apply(ClusterState& state) const {
   const auto found = peer_at(state, peer);
   if (!found) return explain(found.error());
   if ((*found)->voter == voter) return Json{{"already", true}};
-  if (was.has_value() && *was != (*found)->voter) return explain("The peer has got another voter number meanwhile.");
+  if (was.has_value() && *was != (*found)->voter)
+    return explain("The peer has received a different voter number in the meantime.");
   if (voter == 0 || state.retired.contains(voter) || state.peer_of_voter(voter))
-    return explain("This voter number was used before.");
+    return explain("This voter number has already been used.");
   state.retired.insert((*found)->voter);
   (*found)->voter = voter;
   if (voters(state) < kVotersMax) (*found)->role = PeerRole::kVoter;
@@ -279,13 +287,14 @@ Explained<Json> PeerTakeover::apply(ClusterState& state) const {
     // Overtaken by another probe of the same machine. If that has an older number, the machine asks for a renewal itself.
     if (found->second.address == peer.address && found->second.api_port == peer.api_port)
       return Json{{"already", true}};
-    return explain("Nothing was changed in the cluster: meanwhile the machine at " + found->second.address +
-                   " has been taken in as peer " + peer.name +
-                   ". If that is lost too, give the command again: the one at " + peer.address + " waits for it.");
+    return explain("Nothing was changed in the cluster: in the meantime, the server at " + found->second.address +
+                   " has joined as " + peer.name +
+                   ". If that server is lost too, run the command again. The server at " + peer.address +
+                   " is waiting to join.");
   }
   if (auto known = check_format(state, *this); !known) return explain(known.error());
   if (state.retired.contains(peer.voter) || state.peer_of_voter(peer.voter))
-    return explain("This voter number was used before.");
+    return explain("This voter number has already been used.");
   if (auto unique = check_unique(state, peer); !unique) return explain(unique.error());
   state.retired.insert(found->second.voter);
   found->second = peer;
@@ -299,12 +308,13 @@ Explained<void> PeerTakeover::check_limits(const ClusterState& after) const { re
 
 // A voter that is lost changes places with a stand-by, in one step.
 Explained<Json> VoterReplace::apply(ClusterState& state) const {
-  if (lost.is_none() || standby.is_none()) return explain("Two peers are to change places.");
+  if (lost.is_none() || standby.is_none()) return explain("The command must specify a lost voter and a standby.");
   const auto out = state.peers.find(lost), in = state.peers.find(standby);
-  if (out == state.peers.end() || in == state.peers.end()) return explain("One of the two is not in this cluster.");
+  if (out == state.peers.end() || in == state.peers.end())
+    return explain("One of the two peers is not in this cluster.");
   if (out->second.role != PeerRole::kVoter) return explain("Peer " + out->second.name + " is not a voter.");
   if (in->second.role != PeerRole::kStandby || state.retired.contains(in->second.voter))
-    return explain("Peer " + in->second.name + " is not a stand-by.");
+    return explain("Peer " + in->second.name + " is not a standby.");
   out->second.role = PeerRole::kStandby;
   in->second.role = PeerRole::kVoter;
   return Json::object();
@@ -313,16 +323,17 @@ Explained<Json> VoterReplace::apply(ClusterState& state) const {
 Explained<Json> WebhookAdd::apply(ClusterState& state) const {
   if (!(url.starts_with("http://") || url.starts_with("https://")) || url.size() > kWebhookUrlMax ||
       std::any_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c >= 0x7f; }))
-    return explain("A webhook is a URL, as in http://monitor.example:8080/voldfs.");
+    return explain("A webhook must be a URL, such as http://monitor.example:8080/voldfs.");
   if (state.webhooks.size() >= kWebhooksMax && !state.webhooks.contains(url))
-    return explain("A cluster has at most " + std::to_string(kWebhooksMax) +
+    return explain("A cluster can have at most " + std::to_string(kWebhooksMax) +
                    " webhooks. Remove one first: voldctl webhook remove URL.");
   return done(!state.webhooks.insert(url).second);
 }
 
 Explained<Json> WebhookRemove::apply(ClusterState& state) const {
   if (state.webhooks.erase(url) == 0)
-    return explain("There is no webhook " + without_password(url) + ". To list them: voldctl webhook list.");
+    return explain("There is no webhook " + without_password(url) +
+                   ". To list the webhooks, run: voldctl webhook list.");
   return Json::object();
 }
 

@@ -51,11 +51,11 @@ Json ClusterState::apply(const Json& command, Effects* effects) {
   const auto refused = [](std::string_view sentence) {
     return Json{{"ok", false}, {"error", escape_invalid_utf8(sentence)}};
   };
-  if (!command.is_object()) return refused("A command is a JSON object.");
+  if (!command.is_object()) return refused("A command must be a JSON object.");
   const auto id_text = command.find("id");
   const auto id = id_text != command.end() && id_text->is_string() ? Id::parse(id_text->get_ref<const std::string&>())
                                                                    : std::nullopt;
-  if (!id || id->is_none()) return refused("A command carries an id (a UUID), so that it can be tried again.");
+  if (!id || id->is_none()) return refused("A command must have an id (a UUID), so that it can be retried safely.");
   if (const Json* before = result_of(*id)) return *before;
 
   Explained<Json> outcome = run_command(*this, command, effects);
@@ -120,7 +120,7 @@ Json peer_to_json(const Peer& peer) {
 static Explained<in6_addr> parse_address(const std::string& address) {
   in6_addr parsed{};
   if (::inet_pton(AF_INET, address.c_str(), &parsed) != 1 && ::inet_pton(AF_INET6, address.c_str(), &parsed) != 1)
-    return explain("\"" + address + "\" is not an address literal, as 192.0.2.1 or 2001:db8::1.");
+    return explain("\"" + address + "\" is not an IP address, such as 192.0.2.1 or 2001:db8::1.");
   return parsed;
 }
 
@@ -129,13 +129,13 @@ Explained<void> check_address(const std::string& address) {
   if (!parsed) return explain(parsed.error());
   if (IN6_IS_ADDR_UNSPECIFIED(&*parsed))
     return explain(address +
-                   " stands for all addresses of a host: say the one at which the other nodes and clients reach it.");
+                   " is a wildcard address. Specify the address at which clients and other servers reach this server.");
   return {};
 }
 
 static Id id_of(const Json& json, const char* key) {
   const auto id = Id::parse(json.at(key).get_ref<const std::string&>());
-  if (!id) throw BadField(std::string(key) + " is no UUID");
+  if (!id) throw BadField(std::string(key) + " is not a UUID");
   return *id;
 }
 
@@ -156,13 +156,13 @@ Explained<Peer> peer_from_json(const Json& json) try {
   peer.voter = json.at("voter").get<uint64_t>();
   peer.role = json.at("role").get<std::string>() == "standby" ? PeerRole::kStandby : PeerRole::kVoter;
   peer.witness = json.at("witness").get<bool>();
-  if (!valid_name(peer.name)) return explain("\"" + peer.name + "\" is not a valid name for a node.");
+  if (!valid_name(peer.name)) return explain("\"" + peer.name + "\" is not a valid server name.");
   // It gets into the maps of volumes, which take nothing else: a state with another one could not be read again.
   if (const auto parsed = parse_address(peer.address); !parsed) return explain(parsed.error());
-  if (peer.voter == 0) return explain("A peer has a voter number.");
+  if (peer.voter == 0) return explain("A peer must have a voter number.");
   return peer;
 } catch (const std::exception& error) {
-  return explain("This describes no peer: " + cause_of(error) + ".");
+  return explain("The description of the peer is invalid: " + cause_of(error) + ".");
 }
 
 static Json volume_to_json(const Volume& volume) {
@@ -198,7 +198,7 @@ static Explained<VolumePtr> volume_from_json(const Json& json) {
   for (const auto& [brick, peer] : json.at("owners").items()) {
     const auto brick_id = Id::parse(brick);
     const auto peer_id = Id::parse(peer.get_ref<const std::string&>());
-    if (!brick_id || !peer_id) return explain("A brick's owner is no UUID.");
+    if (!brick_id || !peer_id) return explain("A brick's owner is not a UUID.");
     volume->owners[*brick_id] = *peer_id;
   }
   for (const auto& [list, ids] : {std::pair(json.at("ready"), &volume->ready),
@@ -206,7 +206,7 @@ static Explained<VolumePtr> volume_from_json(const Json& json) {
                                   std::pair(json.value("offline", Json()), &volume->offline)}) {
     for (const Json& brick : list) {
       const auto id = Id::parse(brick.get_ref<const std::string&>());
-      if (!id) return explain("A brick's id is no UUID.");
+      if (!id) return explain("A brick's id is not a UUID.");
       ids->insert(*id);
     }
   }
@@ -289,8 +289,8 @@ Json ClusterState::to_json() const { return Json::parse(snapshot()); }
 Explained<ClusterState> ClusterState::from_json(const Json& json) try {
   const auto format = json.at("format").get<uint32_t>();
   if (format != kStateFormat) {
-    return explain("The cluster state has format " + std::to_string(format) + ", and this program knows " +
-                   std::to_string(kStateFormat) + ": use the version of voldfs that wrote it.");
+    return explain("The cluster state has format " + std::to_string(format) + ", but this release supports format " +
+                   std::to_string(kStateFormat) + ". Use the release of voldfs that wrote it.");
   }
   ClusterState state;
   state.cluster = id_of(json, "cluster");
@@ -320,7 +320,7 @@ Explained<ClusterState> ClusterState::from_json(const Json& json) try {
 
 Explained<ClusterState> ClusterState::restore(std::string_view snapshot) {
   const Json json = Json::parse(snapshot, nullptr, false);
-  if (json.is_discarded()) return explain("The snapshot of the cluster state is no JSON.");
+  if (json.is_discarded()) return explain("The snapshot of the cluster state is not valid JSON.");
   return from_json(json);
 }
 

@@ -38,15 +38,16 @@ Explained<void> check_map_size(const VolumePtr& volume, Grows grows) {
   if (grows == Grows::kLayouts) {
     counted.options.clear();
     if (counted.to_json().size() <= kNewMapSizeMax) return {};
-    return explain("The map of volume " + counted.name + " has no room for this: its bricks and layouts may take " +
+    return explain("The configuration of volume " + counted.name +
+                   " would become too large. Its bricks and layouts may use at most " +
                    std::to_string(kNewMapSizeMax >> 10) +
-                   " KiB, and each change of bricks or weights adds a layout of all bricks.");
+                   " KiB, and every change of bricks or weights adds a layout that lists all bricks.");
   }
   if (grows == Grows::kBricks && counted.to_json().size() > kNewMapSizeMax)
-    return explain("The volume's map would be too large: it takes fewer bricks, or shorter paths of them.");
+    return explain("The volume configuration would become too large. Use fewer bricks or shorter brick paths.");
   if (Json(counted.options).dump().size() > kOptionsSizeMax)
-    return explain("The options of a volume take at most " + std::to_string(kOptionsSizeMax >> 10) +
-                   " KiB together. Reset some first: voldctl volume reset " + counted.name + " KEY.");
+    return explain("The options of a volume may use at most " + std::to_string(kOptionsSizeMax >> 10) +
+                   " KiB in total. Reset some of them first: voldctl volume reset " + counted.name + " KEY.");
   return {};
 }
 

@@ -21,47 +21,54 @@ constexpr size_t kTypoDistanceMax = 2;
 
 constexpr ForeignOptions kForeign[] = {
     {"server.root-squash server.all-squash server.anonuid server.anongid", "off",
-     "Whoever has the volume's secret is root on the volume. Give it only to machines that you trust, and export a "
-     "mount to the others by NFS, with root_squash."},
-    {"server.manage-gids", "off", "The client's kernel checks permissions. Give users their groups on the clients."},
+     "Anyone who has the volume's secret has root access to the volume. Share the secret only with machines "
+     "that you trust. For other machines, export a mount over NFS with root_squash."},
+    {"server.manage-gids", "off",
+     "Permissions are checked by the client's kernel, so configure group memberships on the clients."},
     {"features.quota-deem-statfs", kAnyValue, "df always shows the limit of a quota."},
     {"features.soft-timeout features.hard-timeout features.timeout features.quota-timeout features.alert-time",
-     kAnyValue, "Bricks exchange their usage, and report a soft limit, at their own pace."},
+     kAnyValue, "Bricks exchange their usage and report exceeded soft limits at intervals that you cannot configure."},
     {"features.quota* features.inode-quota features.limit-usage features.*soft-limit", "off",
      "Use `voldctl volume quota`."},
     {"features.worm* features.*retention*", "off", "Use features.read-only, or chattr +i on single files."},
-    {"features.shard*", "off", "Each file is whole on one brick. Make the bricks larger than the largest file."},
+    {"features.shard*", "off",
+     "Each file is stored entirely on one brick, so the bricks must be larger than the largest file."},
     {"features.trash*", "off", "Schedule snapshots with `voldctl snapshot config`, and find removed files in .snaps."},
     {"features.snapshot-directory", ".snaps", "The directory is always called .snaps."},
-    {"features.*snapshot*", "off", "Every directory has .snaps, but never lists it."},
-    {"features.barrier*", "off", "`voldctl snapshot create` pauses changes by itself."},
+    {"features.*snapshot*", "off", "Every directory has a .snaps subdirectory, which never appears in listings."},
+    {"features.barrier*", "off", "`voldctl snapshot create` pauses changes automatically."},
     {"features.bitrot features.scrub*", "off", "Replicas are verified monthly. btrfs and ZFS check every read."},
-    {"changelog.* geo-replication.*", "off", "Copy the volume through a mount, with rsync."},
-    {"locks.mandatory-locking features.enforce-mandatory-lock", "off", "Locks are advisory. Let every program lock."},
+    {"changelog.* geo-replication.*", "off", "Use rsync to copy the volume through a mount."},
+    {"locks.mandatory-locking features.enforce-mandatory-lock", "off",
+     "Locks are advisory, so every program that accesses a file must lock it."},
     {"cluster.nufa cluster.switch* cluster.extra-hash-regex", "off",
-     "Files are placed by their names. `voldctl volume set-weight` sets the bricks' shares."},
+     "Files are placed by a hash of their names. Use `voldctl volume set-weight` to set each brick's share."},
     {"cluster.server-quorum-*", "none",
-     "Bricks keep serving without a majority of the nodes. Leave the option out: each replica set has its own quorum."},
+     "Each replica set has its own quorum, and bricks keep running without a majority of the servers. Omit "
+     "this option."},
     {"nfs.disable", "on", "Export a mount with the kernel's NFS server."},
     {"nfs.* ganesha.enable", "off", "Export a mount with the kernel's NFS server."},
     {"auth.ssl-allow ssl.*", "",
-     "The keys of TLS come from the volume's secret, and there are no certificates. Limit clients with auth.allow."},
+     "The TLS keys are derived from the volume's secret, so there are no certificates to configure. Use "
+     "auth.allow to restrict clients."},
     {"storage.create-*mask storage.force-*-mode", "", "Use the umask, or default ACLs."},
     {"config.transport", "tcp", "Use TCP, for example over IPoIB."},
 
     {"group", kAnyValue,
-     "Samba and virtual machines need no group of options. Files are never sharded, and performance.write-behind "
-     "stays as it is."},
-    {"cluster.min-free-inodes storage.reserve", kAnyValue, "brick.min-free counts for both space and inodes."},
-    {"diagnostics.latency-measurement diagnostics.count-fop-hits", kAnyValue, "Bricks always count."},
-    {"cluster.*heal* cluster.shd-*", kAnyValue, "Replicas always heal by themselves, and copy only what has changed."},
+     "Samba and virtual machines do not require an option group. Files are never sharded, and "
+     "performance.write-behind is left unchanged."},
+    {"cluster.min-free-inodes storage.reserve", kAnyValue, "brick.min-free applies to both space and inodes."},
+    {"diagnostics.latency-measurement diagnostics.count-fop-hits", kAnyValue,
+     "Bricks always collect these statistics."},
+    {"cluster.*heal* cluster.shd-*", kAnyValue, "Replicas always heal automatically, and copy only what has changed."},
     {"cluster.quorum-* cluster.favorite-child-policy", kAnyValue,
-     "A replica set always needs its quorum, so it cannot split. See cluster.min-in-sync."},
+     "A replica set always requires a quorum, which prevents split brain. See cluster.min-in-sync."},
     {"cluster.eager-lock cluster.locking-scheme cluster.choose-local cluster.read-hash-mode cluster.read-subvolume* "
      "cluster.consistent-metadata cluster.*change-log cluster.post-op-delay-secs cluster.ensure-durability "
      "cluster.full-lock cluster.use-anonymous-inode",
-     kAnyValue, "The primary of a replica set orders all changes, and a mount reads its own host's copy."},
-    {"disperse.*", kAnyValue, "Files are never split."},
+     kAnyValue,
+     "The primary of a replica set orders all changes, and a mount on a server reads from the local replica."},
+    {"disperse.*", kAnyValue, "voldfs does not use erasure coding."},
     {"performance.* diagnostics.* *.event-threads config.*thread* *.keepalive* *.tcp-user-timeout "
      "network.inode-lru-limit network.remote-dio network.frame-timeout network.tcp-window-size "
      "server.outstanding-rpc-limit server.allow-insecure client.bind-insecure transport.address-family "

@@ -56,7 +56,7 @@ constexpr const char* kGlusterLogLevels = "one of TRACE, DEBUG, INFO, WARNING, E
 constexpr OptionAlias kAliases[] = {
     {"client.ssl", kEncryptionOption.key, "on or off", translate_client_ssl,
      [](const std::string& present) -> std::string { return present == "off" ? "off" : "on"; }},
-    {"cluster.min-free-disk", kMinFreeOption.key, "0 to 50 percent, and no size", translate_min_free,
+    {"cluster.min-free-disk", kMinFreeOption.key, "0 to 50 percent (sizes are not supported)", translate_min_free,
      [](const std::string& present) { return present + "%"; }},
     {"diagnostics.brick-log-level", kBrickLogLevelOption.key, kGlusterLogLevels, translate_log_level,
      describe_log_level},

@@ -14,7 +14,7 @@ Explained<void> check_option_format(ClusterState& state, const Maybe<std::vector
   if (format == 0) return {};
   if (format == kFormatOfGrowth && voters.has_value()) return require_format(state, *voters, format);
   if (!known_option(key)) return explain(no_option(key));
-  return explain("There is no option " + key + ". `voldctl volume set help` lists them.");
+  return explain("There is no option " + key + ". To list the options, run: voldctl volume set help.");
 }
 
 Json publish_options(ClusterState& state, Volume changed) {
@@ -33,7 +33,7 @@ Explained<Json> VolumeSet::apply(ClusterState& state) const {
   const auto target = volume_at(state, volume);
   if (!target) return explain(target.error());
   Volume changed = **target;
-  if (options.empty()) return explain("No option was given.");
+  if (options.empty()) return explain("No option was specified.");
   for (const auto& [key, value] : options) {
     if (auto known = check_option_format(state, voters, key); !known) return explain(known.error());
     auto canonical = check_option(key, value);

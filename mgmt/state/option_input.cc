@@ -35,15 +35,16 @@ std::set<std::string> keys_ending_in(const std::string& suffix) {
 
 Explained<void> check_foreign_value(const ForeignOptions& foreign, const std::string& key, const std::string& value) {
   if (value.empty() || std::ranges::any_of(value, [](unsigned char c) { return c < ' '; }))
-    return explain(quote_for_message(value) + " is not a valid value for " + key + ": it takes one line of text.");
+    return explain(quote_for_message(value) + " is not a valid value for " + key + ". Expected one line of text.");
   if (key == "group" && std::ranges::find(kGlusterGroups, value) == std::end(kGlusterGroups))
-    return explain(fmt::format("There is no group {}; there are: {}. Set the options of a group of your own by name.",
-                               quote_for_message(value), fmt::join(kGlusterGroups, ", ")));
+    return explain(fmt::format(
+        "There is no option group {}. The groups are: {}. For a custom group, set its options individually.",
+        quote_for_message(value), fmt::join(kGlusterGroups, ", ")));
   if (!foreign.true_value || value == foreign.true_value) return {};
   // A digit may be a user id or a size, and not a switch.
   const bool is_switch = value.size() > 1 && parse_switch(value).has_value();
   if (is_switch && parse_switch(value) == parse_switch(foreign.true_value)) return {};
-  return explain(fmt::format("voldfs cannot do what {} asks for. {}", key, foreign.advice));
+  return explain(fmt::format("voldfs does not support this setting of {}. {}", key, foreign.advice));
 }
 
 // What the option takes, if `value` is not of that. Otherwise empty.
@@ -56,7 +57,8 @@ std::string missed_range(const CheckedOption& option, const std::string& value) 
     return is_in_range && value.find_first_not_of("0123456789") == std::string::npos
                ? ""
                : fmt::format("0 to {}", option.high);
-  return is_in_range ? "" : fmt::format("0 to {} seconds, or as much with a unit of s, m, h, d or w", option.high);
+  return is_in_range ? ""
+                     : fmt::format("0 to {} seconds, optionally written with the unit s, m, h, d or w", option.high);
 }
 
 Explained<std::string> resolve_option_value(const std::string& key, const std::string& typed) {
@@ -64,12 +66,12 @@ Explained<std::string> resolve_option_value(const std::string& key, const std::s
   std::string value(trim_blanks(typed));
   if (const CheckedOption* checked = find_checked_option(key)) {
     if (const std::string range = missed_range(*checked, value); !range.empty())
-      return explain(quote_for_message(typed) + " is not a valid value for " + key + ": it takes " + range + ".");
+      return explain(quote_for_message(typed) + " is not a valid value for " + key + ". Expected " + range + ".");
   }
   // The state machine translates the alias, and knows no units.
   if (const auto seconds = parse_seconds(value); seconds && key == kPingTimeoutKey) value = std::to_string(*seconds);
   if (const OptionAlias* alias = find_alias(key); alias && !alias->translate(ascii_lower(value), ""))
-    return explain(quote_for_message(typed) + " is not a valid value for " + key + ": it takes " + alias->range + ".");
+    return explain(quote_for_message(typed) + " is not a valid value for " + key + ". Expected " + alias->range + ".");
   if (const ForeignOptions* foreign = find_foreign_option(key)) {
     if (auto kept = check_foreign_value(*foreign, key, ascii_lower(value)); !kept) return explain(kept.error());
   }
@@ -81,7 +83,8 @@ Explained<void> check_agreement(const OptionValues& values) {
   for (const auto& [key, value] : values) store_option(stored, key, value);
   for (const auto& [key, value] : values) {
     if (!stored.contains(key) || stored.at(key) != value)
-      return explain(fmt::format("Another of these options contradicts {} {}. Give only one of the two.", key, value));
+      return explain(
+          fmt::format("{} {} conflicts with another option in this command. Specify only one of the two.", key, value));
   }
   return {};
 }
@@ -119,10 +122,10 @@ Explained<OptionSettings> resolve_options(const OptionValues& typed) {
     if (!key) return explain(key.error());
     const auto value = resolve_option_value(*key, typed_value);
     if (!value) return explain(value.error());
-    if (!settings.values.emplace(*key, *value).second) return explain("The option " + *key + " was given twice.");
+    if (!settings.values.emplace(*key, *value).second) return explain("The option " + *key + " was specified twice.");
     const ForeignOptions* foreign = find_foreign_option(*key);
     if (!foreign) continue;
-    std::string& note = settings.notes.emplace_back(*key + " is kept, and has no effect in voldfs.");
+    std::string& note = settings.notes.emplace_back(*key + " is stored, but has no effect in voldfs.");
     if (!foreign->true_value && *foreign->advice) note.append(" ").append(foreign->advice);
   }
   if (auto agreed = check_agreement(settings.values); !agreed) return explain(agreed.error());

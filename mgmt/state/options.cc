@@ -41,7 +41,7 @@ std::string suggestion(std::string_view key) {
 }
 
 Explained<std::string> bad_value(const OptionInfo& option, std::string_view value) {
-  return explain("\"" + std::string(value) + "\" is not a valid value for " + option.key + ": it takes " +
+  return explain("\"" + std::string(value) + "\" is not a valid value for " + option.key + ". Expected " +
                  range_of(option) + ".");
 }
 
@@ -105,7 +105,7 @@ uint32_t format_of_option(std::string_view key) {
 
 std::string no_option(std::string_view key) {
   return "There is no option " + escape_invalid_utf8(key.substr(0, 2 * kNameMax)) + "." + suggestion(key) +
-         " `voldctl volume set help` lists them.";
+         " To list the options, run: voldctl volume set help.";
 }
 
 std::string option_value(const OptionValues& options, const std::string& key) {
@@ -139,7 +139,7 @@ std::optional<bool> parse_switch(std::string_view value) {
 
 Explained<std::string> check_option(std::string_view key, std::string_view value) {
   if (value.size() > kOptionValueMax)
-    return explain("A value has at most " + std::to_string(kOptionValueMax) + " bytes.");
+    return explain("A value can have at most " + std::to_string(kOptionValueMax) + " bytes.");
   if (is_user_key(key)) return std::string(value);
   const OptionInfo* option = find_option(key);
   if (!option) return explain(no_option(key));
@@ -177,9 +177,9 @@ std::string range_of(const OptionInfo& option) {
     case OptionType::kBool: return "on or off";
     case OptionType::kAddresses: return "addresses, networks or patterns, separated by commas";
     case OptionType::kDirectory:
-      return "a path below the volume's root, as in /claims, of up to " + std::to_string(option.range.high) +
-             " letters, digits and ._-, in which no name begins with a dot";
-    case OptionType::kSchedule: return "off, or counts and periods as in 24x1h,30x1d";
+      return "a path below the volume's root, such as /claims, of up to " + std::to_string(option.range.high) +
+             " letters, digits and ._-, in which no name starts with a dot";
+    case OptionType::kSchedule: return "off, or counts and periods such as 24x1h,30x1d";
     case OptionType::kChoice: {
       std::string choices(option.range.choices);
       for (size_t bar; (bar = choices.find('|')) != std::string::npos;) choices.replace(bar, 1, ", ");

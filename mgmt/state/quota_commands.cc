@@ -24,7 +24,8 @@ Explained<void> set_quota_limit(QuotaTable& table, uint64_t version, QuotaLimit 
   auto quota = std::ranges::find(table.limits, directory, &Quota::directory);
   if (quota == table.limits.end()) {
     if (table.limits.size() >= kQuotasMax)
-      return explain(fmt::format("A volume has at most {} quotas. Remove one, or use another volume.", kQuotasMax));
+      return explain(
+          fmt::format("A volume can have at most {} quotas. Remove one, or use another volume.", kQuotasMax));
     quota = directory == kRootId ? table.limits.insert(table.limits.begin(), {kWholeVolume, kRootId})
                                  : table.limits.insert(quota, {static_cast<uint32_t>(version), directory});
   }
@@ -69,7 +70,7 @@ Explained<void> edit_quotas(dht::VolumeMap& map, const ChangeQuota& command) {
     return {};
   }
   if (action != QuotaAction::kForget)
-    return explain("There is no action " + quote_for_message(action.word) + " on quotas.");
+    return explain("There is no quota action " + quote_for_message(action.word) + ".");
   const std::set<Id> removed(command.directories->begin(), command.directories->end());
   std::erase_if(table.limits, [&](const Quota& quota) { return removed.contains(quota.directory); });
   return {};
@@ -91,8 +92,10 @@ Explained<Json> ChangeQuota::apply(ClusterState& state) const {
 Explained<void> ChangeQuota::check_limits(const ClusterState& after) const {
   const VolumePtr target = after.volume(volume);
   if (!target || !limit.has_value() || target->map.to_json().size() <= kMapWithQuotasSizeMax) return {};
-  return explain(fmt::format("The map of volume {} has no room for this limit: with its quotas it may take {} KiB.",
-                             volume, kMapWithQuotasSizeMax >> 10));
+  return explain(
+      fmt::format("The configuration of volume {} would become too large with this limit. It may use at most {} KiB, "
+                  "including its quotas.",
+                  volume, kMapWithQuotasSizeMax >> 10));
 }
 
 }  // namespace voldfs::mgmt

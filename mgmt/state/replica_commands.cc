@@ -19,7 +19,8 @@ using dht::ReplicaShape;
 Explained<Volume> volume_as_planned(ClusterState& state, const auto& command) {
   auto volume = volume_to_change(state, command, kFormatOfReplicas);
   if (!volume || command.map_version == volume->map.version) return volume;
-  return explain("Nothing was changed: volume " + volume->map.name + " has changed meanwhile. Give the command again.");
+  return explain("Nothing was changed: volume " + volume->map.name +
+                 " was modified in the meantime. Run the command again.");
 }
 
 struct ReplicaInMap {
@@ -47,8 +48,10 @@ Explained<void> require_steady_sets(Volume& volume, const VolumeChange& command)
   const std::string& name = volume.map.name;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
     if (std::ranges::any_of(brick.replicas, &ReplicaEntry::is_leaving))
-      return explain(
-          fmt::format("Replicas are still leaving volume {0}. Wait for that: voldctl volume status {0}.", name));
+      return explain(fmt::format(
+          "Replicas are still being removed from volume {0}. Wait until this has finished. To check, run: voldctl "
+          "volume status {0}.",
+          name));
   }
   return require_no_task(volume, command);
 }
@@ -76,15 +79,16 @@ Explained<Json> AddReplicas::apply(ClusterState& state) const {
   const ReplicaShape present = ReplicaShape::of(target->map);
   if (wanted->size() <= present.size())
     return explain(
-        fmt::format("Volume {} is {}, and cannot grow to {}. Take a replica of each set out first, with "
+        fmt::format("Volume {} is {}, and cannot grow to {}. First remove one replica from each replica set with "
                     "remove-brick.",
                     target->map.name, present.text(), wanted->text()));
   const size_t each = wanted->size() - present.size();
   const size_t sets =
       target->map.bricks.size() - static_cast<size_t>(std::ranges::count_if(target->map.bricks, is_gone));
   if (bricks.size() != sets * each)
-    return explain(fmt::format("For {}, volume {} needs {} more for each set. Name {} bricks, and not {}.",
-                               wanted->text(), target->map.name, each, sets * each, bricks.size()));
+    return explain(fmt::format(
+        "For {}, volume {} requires {} more per replica set, so the number of new bricks must be {}, not {}.",
+        wanted->text(), target->map.name, each, sets * each, bricks.size()));
   Taken taken(state, busy.value_or({}));
   size_t next = 0;
   for (dht::BrickEntry& brick : target->map.bricks) {
@@ -117,16 +121,17 @@ Explained<Json> RemoveReplicas::apply(ClusterState& state) const {
   for (const Id& id : leaving) {
     const auto found = find_replica(*target, id);
     if (!found) return explain(found.error());
-    if (found->replica->is_leaving) return explain("Brick " + name_of(*found->replica) + " was named twice.");
+    if (found->replica->is_leaving) return explain("Brick " + name_of(*found->replica) + " was specified twice.");
     found->replica->is_leaving = true;
     names.push_back(name_of(*found->replica));
   }
   for (dht::BrickEntry& brick : target->map.bricks) {
     if (is_gone(brick)) continue;
     if (ReplicaShape::of(brick) != *wanted)
-      return explain(fmt::format("For {}, name {} of each set{}. The sets: voldctl volume info {}.", wanted->text(),
-                                 present.size() - wanted->size(),
-                                 present.witnesses == 0 ? "" : ", including its arbiter", target->map.name));
+      return explain(fmt::format(
+          "For {}, specify {} of the bricks of each replica set{}. To list the sets, run: voldctl volume info {}.",
+          wanted->text(), present.size() - wanted->size(), present.witnesses == 0 ? "" : ", including its arbiter",
+          target->map.name));
     finish_set(brick);
   }
   dht::spread_primaries(target->map);
@@ -142,10 +147,10 @@ Explained<Json> ReplaceReplica::apply(ClusterState& state) const {
   const auto found = find_replica(*target, old);
   if (!found) return explain(found.error());
   ReplicaEntry former = *found->replica;
-  if (bricks.size() != 1) return explain("One brick is replaced by one.");
-  if (former.is_leaving) return explain("Brick " + name_of(former) + " is leaving already.");
+  if (bricks.size() != 1) return explain("Specify exactly one old brick and one new brick.");
+  if (former.is_leaving) return explain("Brick " + name_of(former) + " is already being removed.");
   if (!dead && found->brick.replicas.size() >= kReplicasMax)
-    return explain("Too many replicas are leaving this set. Wait until they are gone.");
+    return explain("Too many replicas are being removed from this replica set. Wait until they have been removed.");
   BusyPorts ports = busy.value_or({});
   ports[target->owners.at(former.id).uuid()].push_back(former.port);  // a process that hangs on its disk may keep it
   Taken taken(state, ports, dead ? former.id : Id{});

@@ -15,7 +15,7 @@ Explained<Json> RotateSecret::apply(ClusterState& state) const {
   if (!parsed) return explain(parsed.error());
   if (target->previous.until > now && !*force)
     return explain(
-        "The secret has been rotated already, and the previous one still counts. End that period first: "
+        "The secret was rotated recently, and the previous secret is still valid. Finish that rotation first: "
         "voldctl volume rotate-secret " +
         target->map.name + " finish.");
   target->previous = until > now ? PreviousSecret{target->secret, until} : PreviousSecret{};

@@ -17,7 +17,9 @@ Explained<Volume> started_volume(ClusterState& state, const VolumeChange& comman
   auto volume = volume_to_change(state, command);
   if (!volume || volume->map.started) return volume;
   const std::string& name = volume->map.name;
-  return explain("Volume " + name + " is not started, and its bricks do the work: voldctl volume start " + name + ".");
+  return explain("Volume " + name +
+                 " is not started, and this command requires running bricks. Start it first: voldctl volume start " +
+                 name + ".");
 }
 
 Explained<dht::BrickEntry*> brick_of(Volume& volume, const Id& id) {
@@ -56,17 +58,17 @@ Json publish_task(ClusterState& state, Volume volume) {
 }
 
 Explained<void> mark_leaving(Volume& volume, const std::vector<Id>& ids) {
-  if (ids.empty()) return explain("No brick was given.");
+  if (ids.empty()) return explain("No brick was specified.");
   for (const Id& id : ids) {
     const auto brick = brick_of(volume, id);
     if (!brick) return explain(brick.error());
-    if (is_leaving(**brick)) return explain("Brick " + name_of(**brick) + " was named twice.");
+    if (is_leaving(**brick)) return explain("Brick " + name_of(**brick) + " was specified twice.");
     (*brick)->state = BrickState::kLeaving;
   }
   const auto stays = [](const dht::BrickEntry& brick) { return brick.state == BrickState::kActive; };
   if (std::ranges::any_of(volume.map.bricks, stays)) return {};
   return explain("The last brick of volume " + volume.map.name +
-                 " cannot be removed. Add another one first, or delete the volume.");
+                 " cannot be removed. Add another brick first, or delete the volume.");
 }
 
 Explained<void> begin_removal(Volume& volume, const auto& command, const std::map<uint16_t, uint16_t>& successors) {
@@ -79,7 +81,8 @@ Explained<void> begin_removal(Volume& volume, const auto& command, const std::ma
 // Fails unless `ids` are exactly the bricks of the running removal.
 Explained<void> check_removal_of(Volume& volume, const std::vector<Id>& ids) {
   const std::string& name = volume.map.name;
-  if (!is_removing(volume)) return explain("No brick is leaving volume " + name + ": remove-brick is not started.");
+  if (!is_removing(volume))
+    return explain("No brick is being removed from volume " + name + ": remove-brick is not started.");
   std::set<Id> named, leaving;
   for (const Id& id : ids) {
     const auto brick = brick_of(volume, id);
@@ -90,12 +93,13 @@ Explained<void> check_removal_of(Volume& volume, const std::vector<Id>& ids) {
     if (is_leaving(brick)) leaving.insert(brick.id);
   }
   if (named == leaving) return {};
-  return explain("Name exactly the bricks that are leaving volume " + name + ": " + leaving_names(volume.map) + ".");
+  return explain("Specify exactly the bricks that are being removed from volume " + name + ": " +
+                 leaving_names(volume.map) + ".");
 }
 
 // Moves each lost brick to the empty directory of its stand-in. Returns their former names.
 Explained<Json> put_stand_ins(const ClusterState& state, Volume& volume, const Placement& command, const Id& task) {
-  if (command.bricks.empty()) return explain("No brick was given.");
+  if (command.bricks.empty()) return explain("No brick was specified.");
   // A new disk may be mounted where the lost one was.
   Taken taken(state, command.busy.value_or({}), command.bricks.front().id);
   Json lost = Json::array();
@@ -103,9 +107,10 @@ Explained<Json> put_stand_ins(const ClusterState& state, Volume& volume, const P
     const auto brick = brick_of(volume, stand_in.id);
     if (!brick) return explain(brick.error());
     if (*stand_in.generation != (*brick)->generation)
-      return explain("Brick " + name_of(**brick) + " was named twice, or has been replaced meanwhile.");
+      return explain("Brick " + name_of(**brick) + " was specified twice, or has been replaced in the meantime.");
     if (!(*brick)->replicas.empty() && !is_leaving(**brick))
-      return explain("Brick " + name_of(**brick) + " is a replica, which volume-replace-replica replaces.");
+      return explain("Brick " + name_of(**brick) +
+                     " is a replica. Use the command volume-replace-replica to replace it.");
     lost.push_back(name_of(**brick));
     forget_instances(volume, **brick);  // the stand-in of a whole set is a plain brick
     ++(*brick)->generation;
@@ -123,7 +128,8 @@ Explained<Json> RebalanceStart::apply(ClusterState& state) const {
   if (!target) return explain(target.error());
   if (auto idle = require_no_task(*target, *this); !idle) return explain(idle.error());
   const bool moves = !fix_layout.value_or(false);
-  if (force.value_or(false) && !moves) return explain("fix-layout moves no files, so it takes no `force`.");
+  if (force.value_or(false) && !moves)
+    return explain("fix-layout does not move files, so it cannot be combined with `force`.");
   begin_task(*target, moves ? TaskKind::kRebalance : TaskKind::kFixLayout, task);
   target->map.task->force = force.value_or(false);
   return publish_task(state, std::move(*target));
@@ -178,7 +184,8 @@ Explained<Json> RemoveBrickStop::apply(ClusterState& state) const {
   const dht::ReplicaShape shape = dht::ReplicaShape::of(target->map);
   for (dht::BrickEntry& brick : target->map.bricks) {
     if (is_leaving(brick) && dht::ReplicaShape::of(brick) != shape)
-      return explain("The stand-in " + name_of(brick) + " has no replicas, so it cannot stay. Let the removal finish.");
+      return explain("The stand-in brick " + name_of(brick) +
+                     " has no replicas, so it cannot remain in the volume. Let the removal finish.");
     if (is_leaving(brick)) brick.state = BrickState::kActive;
   }
   if (auto appended = append_layout(target->map); !appended) return explain(appended.error());
@@ -192,7 +199,8 @@ Explained<Json> RemoveBrickCommit::apply(ClusterState& state) const {
   if (!target) return explain(target.error());
   if (auto named = check_removal_of(*target, leaving); !named) return explain(named.error());
   if (!reports_completion(*target, *this) || is_leaving(*target->map.brick(target->map.root_home)))
-    return explain("The removal is not complete: voldctl volume rebalance " + target->map.name + " status.");
+    return explain("The removal is not complete. To check its progress, run: voldctl volume rebalance " +
+                   target->map.name + " status.");
   Json result = describe_task(*target);
   for (dht::BrickEntry& brick : target->map.bricks) {
     if (!is_leaving(brick)) continue;
@@ -209,11 +217,12 @@ Explained<Json> ReplaceBrickStart::apply(ClusterState& state) const {
   if (!target) return explain(target.error());
   if (auto idle = require_no_task(*target, *this); !idle) return explain(idle.error());
   if (target->map.is_replicated())
-    return explain("Volume " + target->map.name + " has replicas, which volume-replace-replica replaces.");
-  if (leaving.size() != 1 || bricks.size() != 1) return explain("One brick is replaced by one.");
+    return explain("Volume " + target->map.name +
+                   " has replicas. Use the command volume-replace-replica to replace one.");
+  if (leaving.size() != 1 || bricks.size() != 1) return explain("Specify exactly one old brick and one new brick.");
   if (target->map.bricks.back().ordinal >= kBricksPerVolumeMax)
-    return explain("A volume has at most " + std::to_string(kBricksPerVolumeMax) +
-                   " bricks, also counting removed ones.");
+    return explain("A volume can have at most " + std::to_string(kBricksPerVolumeMax) +
+                   " bricks, including those that have been removed.");
   Taken taken(state, busy.value_or({}));
   if (auto added = add_brick(state, taken, *target, bricks.at(0)); !added) return explain(added.error());
   const auto old = brick_of(*target, leaving.at(0));

@@ -11,21 +11,22 @@ namespace {
 
 Explained<void> check_name(const std::string& name) {
   if (valid_name(name) && name.front() != '_') return {};
-  return explain("\"" + name + "\" is not a valid name for a volume: up to " + std::to_string(kNameMax) +
-                 " letters, digits, '-', '_' and '.', beginning with a letter or digit.");
+  return explain("\"" + name + "\" is not a valid volume name. Use up to " + std::to_string(kNameMax) +
+                 " letters, digits, '-', '_' and '.', starting with a letter or digit.");
 }
 
 Explained<void> check_room(const ClusterState& state) {
   if (state.volumes.size() < kVolumesMax) return {};
-  return explain("A cluster has at most " + std::to_string(kVolumesMax) +
-                 " volumes. Delete one first; or mount directories of one instead: HOST:/VOLUME/DIRECTORY.");
+  return explain("A cluster can have at most " + std::to_string(kVolumesMax) +
+                 " volumes. Delete one first, or mount subdirectories of an existing volume instead "
+                 "(HOST:/VOLUME/DIRECTORY).");
 }
 
 Explained<void> check_free(const ClusterState& state, const std::string& name) {
   if (!state.volume(name)) return {};
   return explain("Volume " + name +
-                 " already exists. Choose another name, or rename that one first: voldctl volume rename " + name +
-                 " NEWNAME.");
+                 " already exists. Choose another name, or rename the existing volume first: voldctl volume rename " +
+                 name + " NEWNAME.");
 }
 
 Explained<Json> create_volume(ClusterState& state, const VolumeCreate& command, bool is_replicated) {
@@ -35,9 +36,9 @@ Explained<Json> create_volume(ClusterState& state, const VolumeCreate& command, 
   if (auto room = check_room(state); !room) return explain(room.error());
   Volume volume;
   const auto id = Id::parse(command.volume_id);
-  if (!id || id->is_none()) return explain("A volume has an id.");
+  if (!id || id->is_none()) return explain("A volume must have an id.");
   for (const auto& [other_name, other] : state.volumes) {
-    if (other->map.volume == *id) return explain("Volume " + other_name + " has this id already.");
+    if (other->map.volume == *id) return explain("Volume " + other_name + " already has this id.");
   }
   volume.map.volume = *id;
   volume.map.name = name;
@@ -46,12 +47,12 @@ Explained<Json> create_volume(ClusterState& state, const VolumeCreate& command, 
   volume.map.version = 1;
   volume.map.started = false;
   volume.secret = command.secret;
-  if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
+  if (volume.secret.size() != 64) return explain("A volume's secret must have 64 hexadecimal digits.");
   volume.created = command.created;
 
   const std::vector<NewBrick>& bricks = command.bricks;
   if (bricks.empty() || bricks.size() > kBricksPerVolumeMax)
-    return explain("A volume has 1 to " + std::to_string(kBricksPerVolumeMax) + " bricks.");
+    return explain("A volume must have 1 to " + std::to_string(kBricksPerVolumeMax) + " bricks.");
   const auto known = is_replicated ? require_format(state, *command.voters, kFormatOfReplicas) : Explained<void>();
   if (!known) return explain(known.error());
   const auto shape = is_replicated ? shape_at(command) : dht::ReplicaShape{};
@@ -83,13 +84,14 @@ Explained<Json> AddBrick::apply(ClusterState& state) const {
   auto target = volume_to_change(state, *this);
   if (!target) return explain(target.error());
   if (auto idle = require_no_task(*target, *this); !idle) return explain(idle.error());
-  if (bricks.empty()) return explain("No brick was given.");
+  if (bricks.empty()) return explain("No brick was specified.");
   if (target->map.bricks.back().ordinal + bricks.size() > kBricksPerVolumeMax)
-    return explain("A volume has at most " + std::to_string(kBricksPerVolumeMax) + " bricks.");
+    return explain("A volume can have at most " + std::to_string(kBricksPerVolumeMax) + " bricks.");
   Taken taken(state, busy.value_or({}));
   const dht::ReplicaShape shape = dht::ReplicaShape::of(target->map);
   if (replica.has_value() && shape_at(*this) != shape)
-    return explain("Nothing was changed: volume " + target->map.name + " is " + shape.text() + " by now.");
+    return explain("Nothing was changed: volume " + target->map.name + " was changed to " + shape.text() +
+                   " in the meantime.");
   if (auto added = add_bricks(state, taken, *target, bricks, shape); !added) return explain(added.error());
   return add_layout(state, std::move(*target));
 }
@@ -99,14 +101,14 @@ Explained<Json> SetWeight::apply(ClusterState& state) const {
   auto target = volume_to_change(state, *this);
   if (!target) return explain(target.error());
   if (auto idle = require_no_task(*target, *this); !idle) return explain(idle.error());
-  if (weights.empty()) return explain("No weight was given.");
+  if (weights.empty()) return explain("No weight was specified.");
   bool already = true;
   for (const auto& [id, weight] : weights) {
     const auto brick = std::ranges::find(target->map.bricks, Id::parse(id).value_or(Id{}), &dht::BrickEntry::id);
     if (brick == target->map.bricks.end() || is_gone(*brick))
       return explain("Volume " + target->map.name + " has no such brick.");
     if (weight > UINT32_MAX)
-      return explain("A weight is a whole number from 0 to " + std::to_string(UINT32_MAX) + ".");
+      return explain("A weight must be a whole number from 0 to " + std::to_string(UINT32_MAX) + ".");
     already = std::exchange(brick->weight, static_cast<uint32_t>(weight)) == weight && already;
   }
   return already ? done(true) : add_layout(state, std::move(*target));
@@ -128,19 +130,20 @@ Explained<Json> return_volume(ClusterState& state, const std::string& name, cons
   auto map = dht::VolumeMap::parse(*former.map);
   if (!map) return explain(map.error());
   if (map->name != name || incarnation.is_none())
-    return explain("A volume that comes back has its name and a new incarnation.");
+    return explain("A restored volume must have its original name and a new incarnation.");
   for (const auto& [other_name, other] : state.volumes) {
     if (other->map.volume == map->volume && other_name == name) return Json{{"already", true}};
-    if (other->map.volume == map->volume) return explain("Volume " + name + " is there, as " + other_name + ".");
+    if (other->map.volume == map->volume)
+      return explain("Volume " + name + " already exists under the name " + other_name + ".");
   }
   if (state.volume(name))
-    return explain("There is another volume " + name + ". Rename that one first: voldctl volume rename " + name +
-                   " NEWNAME.");
+    return explain("A different volume is already named " + name +
+                   ". Rename that volume first: voldctl volume rename " + name + " NEWNAME.");
   if (auto room = check_room(state); !room) return explain(room.error());
   Volume volume;
   volume.map = std::move(*map);
   volume.secret = *former.secret;
-  if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
+  if (volume.secret.size() != 64) return explain("A volume's secret must have 64 hexadecimal digits.");
   volume.servers_key = former.servers_key.value_or("");
   volume.created = *former.created;
   Taken taken(state, {});
@@ -150,7 +153,7 @@ Explained<Json> return_volume(ClusterState& state, const std::string& name, cons
     const Peer* peer = state.peer_named(brick.node);
     if (!peer)
       return explain("Volume " + name + " has a brick on " + brick.node +
-                     ", which is not a peer of this cluster: voldctl peer probe " + brick.node + ".");
+                     ", which is not a peer of this cluster. Add it first: voldctl peer probe " + brick.node + ".");
     if (auto free = taken.check_path(*peer, brick.path); !free) return explain(free.error());
     const auto port = taken.free_port(*peer, brick.port);
     if (!port) return explain(port.error());
@@ -190,8 +193,8 @@ Explained<Json> VolumeStart::apply(ClusterState& state) const {
   if (!target) return explain(target.error());
   if ((*target)->map.started && !force.value_or(false))
     return explain("Volume " + (*target)->map.name +
-                   " is already started. To start bricks that are down: voldctl volume start " + (*target)->map.name +
-                   " force.");
+                   " is already started. To start its offline bricks, run: voldctl volume start " +
+                   (*target)->map.name + " force.");
   Volume changed = **target;
   changed.map.started = true;
   changed.offline.clear();
@@ -216,7 +219,7 @@ Explained<Json> VolumeDelete::apply(ClusterState& state) const {
   if (!target) return explain(target.error());
   const std::string& name = (*target)->map.name;
   if (volume_id.has_value() && *volume_id != (*target)->map.volume.uuid())
-    return explain("Volume " + name + " is another one now than the one that was to be deleted.");
+    return explain("Volume " + name + " was not deleted, because the name now belongs to a different volume.");
   if ((*target)->map.started)
     return explain("Volume " + name + " is started: stop it before deleting it (voldctl volume stop " + name + ").");
   state.volumes.erase(state.volumes.find(name));
@@ -257,7 +260,7 @@ Explained<Json> BrickReady::apply(ClusterState& state) const {
     volume = std::move(changed);
     return Json::object();
   }
-  return explain("There is no such volume any more.");
+  return explain("The volume no longer exists.");
 }
 
 }  // namespace voldfs::mgmt

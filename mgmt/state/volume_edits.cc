@@ -37,7 +37,8 @@ Explained<void> require_format(ClusterState& state, const std::vector<uint64_t>&
   if (state.commands_format >= format) return {};
   for (const auto& [id, peer] : state.peers) {
     if (!state.retired.contains(peer.voter) && std::ranges::count(voters, peer.voter) == 0)
-      return explain("Nothing was changed: peer " + peer.name + " has joined meanwhile. Give the command again.");
+      return explain("Nothing was changed: peer " + peer.name +
+                     " joined the cluster in the meantime. Run the command again.");
   }
   state.commands_format = format;
   return {};
@@ -77,7 +78,8 @@ Explained<Volume> volume_to_change(ClusterState& state, const VolumeChange& comm
   const auto volume = volume_at(state, command.volume);
   if (!volume) return explain(volume.error());
   if (command.volume_id != (*volume)->map.volume.uuid())
-    return explain("Volume " + (*volume)->map.name + " is another one now than the one that was to be changed.");
+    return explain("Volume " + (*volume)->map.name +
+                   " was not changed, because the name now belongs to a different volume.");
   if (auto known = require_format(state, *command.voters, format); !known) return explain(known.error());
   return **volume;
 }
@@ -97,11 +99,13 @@ Explained<void> require_no_task(Volume& volume, const VolumeChange& command) {
   if (!volume.map.has_running_task()) return {};
   const std::string& name = volume.map.name;
   if (volume.map.task->kind == dht::TaskKind::kRemoveBrick)
-    return explain("Bricks are leaving volume " + name + ". Commit or stop that first: voldctl volume remove-brick " +
-                   name + " " + leaving_names(volume.map) + " commit|stop.");
+    return explain("Bricks are being removed from volume " + name +
+                   ". Commit or stop the removal first: voldctl volume remove-brick " + name + " " +
+                   leaving_names(volume.map) + " commit|stop.");
   if (!reports_completion(volume, command))
-    return explain("A rebalance of volume " + name + " is in progress. Wait for it, or stop it: voldctl volume " +
-                   "rebalance " + name + " stop.");
+    return explain("A rebalance of volume " + name +
+                   " is in progress. Wait for it to finish, or stop it: voldctl volume " + "rebalance " + name +
+                   " stop.");
   end_task(volume, true);
   return {};
 }
@@ -110,8 +114,8 @@ Explained<void> append_layout(dht::VolumeMap& map, const std::map<uint16_t, uint
   // The last one is kept for stopping a removal.
   const bool has_leaving = std::ranges::any_of(map.bricks, is_leaving);
   if (map.layouts.size() + (has_leaving ? 1 : 0) >= kLayoutsPerVolumeMax)
-    return explain("Volume " + map.name + " has " + std::to_string(map.layouts.size()) +
-                   " layouts, which is the most: its bricks and weights cannot be changed again.");
+    return explain("Volume " + map.name + " has reached the limit of " + std::to_string(map.layouts.size()) +
+                   " layouts, so its bricks and weights cannot be changed again.");
   std::vector<dht::Target> targets;
   std::set<Id> in_use;
   for (const dht::BrickEntry& brick : map.bricks) {
@@ -122,7 +126,7 @@ Explained<void> append_layout(dht::VolumeMap& map, const std::map<uint16_t, uint
     targets.push_back({brick.ordinal, in_use.insert(id).second ? id : brick.id, brick.weight});
   }
   if (std::ranges::all_of(targets, [](const dht::Target& target) { return target.weight == 0; }))
-    return explain("At least one brick that stays in volume " + map.name + " must have a weight above 0.");
+    return explain("At least one remaining brick of volume " + map.name + " must have a weight above 0.");
   map.layouts.emplace_back(map.newest_layout().epoch() + 1, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
   return {};
 }

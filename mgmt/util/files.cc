@@ -120,7 +120,7 @@ Explained<void> FileBatch::put_in_place() {
   std::set<std::string> parents;
   while (!pending_.empty()) {
     const Pending& file = pending_.back();
-    if (::rename(file.temporary.c_str(), file.path.c_str()) != 0) return failed("put in place", file.temporary);
+    if (::rename(file.temporary.c_str(), file.path.c_str()) != 0) return failed("rename", file.temporary);
     fault_point_of_file(file.path, "renamed");
     const std::string parent = std::filesystem::path(file.path).parent_path();
     parents.insert(parent.empty() ? "." : parent);
@@ -165,7 +165,7 @@ Explained<void> make_directories(const std::string& path, mode_t mode) {
   struct stat st {};
   if (path.empty() || (::stat(path.c_str(), &st) == 0 && S_ISDIR(st.st_mode))) return {};
   if (auto parent = make_directories(std::filesystem::path(path).parent_path(), 0755); !parent) return parent;
-  if (::mkdir(path.c_str(), mode) != 0 && errno != EEXIST) return failed("make the directory", path);
+  if (::mkdir(path.c_str(), mode) != 0 && errno != EEXIST) return failed("create the directory", path);
   return {};
 }
 
@@ -201,7 +201,7 @@ Explained<nlohmann::json> parse_document(std::string_view text, const std::strin
   auto document = parse_json(text, kStateJson, subject);
   if (!document) return document;
   if (!document->is_object() || !document->contains("checksum"))
-    return explain(subject + " has no checksum: voldfs did not write it.");
+    return explain(subject + " has no checksum, so it was not written by voldfs.");
   const nlohmann::json said = std::move(document->at("checksum"));
   document->erase("checksum");
   if (!is_whole_compact(text) && said != checksum(*document))

@@ -13,11 +13,11 @@ inline constexpr const char* kSearchUnfinished = "search-unfinished";     // Rep
 inline constexpr const char* kNeededBySnapshots = "needed-by-snapshots";  // The field "snapshots" names them.
 
 inline std::string no_volume(const std::string& name) {
-  return "Volume " + name + " does not exist. To list the volumes: voldctl volume list.";
+  return "Volume " + name + " does not exist. To list the volumes, run: voldctl volume list.";
 }
 
 inline std::string no_peer(const std::string& name) {
-  return name + " is not a peer of this cluster. To list the nodes: voldctl pool list.";
+  return name + " is not a peer of this cluster. To list the peers, run: voldctl pool list.";
 }
 inline std::string quotas_are_off(const std::string& volume) {
   return "Quotas are off for volume " + volume + ". Turn them on: voldctl volume quota " + volume + " enable.";

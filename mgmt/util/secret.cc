@@ -82,10 +82,10 @@ Explained<std::string> load_secret(const std::string& path) {
   if (::access(path.c_str(), R_OK) != 0) return explain("Could not read " + path + ": " + std::strerror(errno) + ".");
   struct stat st {};
   if (::stat(path.c_str(), &st) != 0 || (st.st_mode & 077) != 0)
-    return explain(path + " can be read by others than root: chmod 600 " + path +
-                   ", and use a new secret if others have.");
+    return explain(path + " is accessible to users other than root. Run chmod 600 " + path +
+                   ", and change the secret if someone else may have read it.");
   const auto secret = read_secret_text(path);
-  if (!secret) return explain(secret.error() + " Copy it from another node of the cluster.");
+  if (!secret) return explain(secret.error() + " Copy it from another server of the cluster.");
   return std::string(secret->begin(), secret->end());
 }
 

@@ -34,12 +34,13 @@ Explained<void> parse_url_authority(WebhookUrl& url) {
     url.host = rest.substr(1, close - 1);
     in6_addr address{};
     if (close == std::string_view::npos || ::inet_pton(AF_INET6, url.host.c_str(), &address) != 1)
-      return explain("its brackets hold no IPv6 address");
+      return explain("the brackets do not contain an IPv6 address");
     rest.remove_prefix(close + 1);
   } else {
     url.host = rest.substr(0, rest.find(':'));
     const auto is_of_name = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.' || c == '_'; };
-    if (url.host.empty() || !std::ranges::all_of(url.host, is_of_name)) return explain("it names no host");
+    if (url.host.empty() || !std::ranges::all_of(url.host, is_of_name))
+      return explain("the host name is missing or invalid");
     rest.remove_prefix(url.host.size());
   }
   url.port = url.is_https ? kHttpsPort : kHttpPort;
@@ -54,14 +55,14 @@ Explained<void> parse_url_authority(WebhookUrl& url) {
 
 Explained<WebhookUrl> parse_webhook_url(std::string_view url) {
   const auto refuse = [&](const std::string& cause) {
-    return explain(quote_for_message(without_password(url)) + " is not a URL for a webhook: " + cause +
-                   ". Write http[s]://[USER:PASSWORD@]HOST[:PORT]/PATH, and percent-encode / ? # in a password.");
+    return explain(quote_for_message(without_password(url)) + " is not a valid webhook URL: " + cause +
+                   ". Use http[s]://[USER:PASSWORD@]HOST[:PORT]/PATH, and percent-encode / ? # in a password.");
   };
   WebhookUrl parsed;
   parsed.is_https = url.starts_with("https://");
-  if (!parsed.is_https && !url.starts_with("http://")) return refuse("it does not begin with http:// or https://");
+  if (!parsed.is_https && !url.starts_with("http://")) return refuse("it does not start with http:// or https://");
   if (std::ranges::any_of(url, [](unsigned char c) { return c <= ' ' || c >= 0x7f; }))
-    return refuse("it has a space or another character that must be percent-encoded");
+    return refuse("it contains a space or another character that must be percent-encoded");
   std::string_view rest = url.substr(url.find("://") + 3);
   rest = rest.substr(0, rest.find('#'));
   std::string_view authority = rest.substr(0, rest.find_first_of("/?"));
