@@ -8,7 +8,7 @@ namespace voldfs::dht {
 Explained<ReplicaShape> ReplicaShape::from_counts(size_t replica, size_t arbiter) {
   if (arbiter == 0 && replica >= 1 && replica <= 3) return ReplicaShape{replica, 0};
   if (arbiter == 1 && (replica == 2 || replica == 3)) return ReplicaShape{2, 1};
-  return explain("A replicated volume is `replica 3`, `replica 3 arbiter 1` or `replica 2`.");
+  return explain("A replicated volume must be `replica 3`, `replica 3 arbiter 1` or `replica 2`.");
 }
 
 ReplicaShape ReplicaShape::of(const BrickEntry& brick) {
@@ -28,7 +28,7 @@ ReplicaShape ReplicaShape::of(const VolumeMap& map) {
 Explained<void> ReplicaShape::check_count(size_t directories) const {
   if (size() != 0 && directories % size() == 0) return {};
   return explain("With " + text() + ", the number of bricks must be a multiple of " + std::to_string(size()) +
-                 ", and not " + std::to_string(directories) + ".");
+                 ", not " + std::to_string(directories) + ".");
 }
 
 std::string ReplicaShape::text() const {

@@ -31,8 +31,9 @@ struct ReplicaShape {
 };
 
 inline constexpr const char* kTwoReplicasWarning =
-    "Replica 2 survives the loss of a disk, but does not stay available: if a primary's server crashes or is cut off, "
-    "its files wait until it is back. Replica 3, or an arbiter on a third server, avoids that.";
+    "Replica 2 survives the loss of a disk, but is not highly available. If the server of a primary crashes "
+    "or becomes unreachable, its files are unavailable until it returns. To avoid this, use replica 3, or an "
+    "arbiter on a third server.";
 
 // Chooses the preferred primary of each set from the index `first` on: the data replica on the host that has the
 // fewest so far. The order given breaks ties.

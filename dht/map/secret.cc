@@ -28,30 +28,31 @@ Explained<std::vector<uint8_t>> read_secret(const std::string& path) {
     if (errno != ENOENT) return explain(what_happened("open the secret", path));
     return explain(
         "The volume's secret " + path +
-        " is missing. Put it there, mode 0600: `voldctl volume secret VOLUME` prints it on the volume's servers; "
-        "that of a map file lies beside the map.");
+        " is missing. Create it with mode 0600 from the output of `voldctl volume secret VOLUME` on one of the "
+        "servers. If you mount a map file, the secret is stored next to the original map file.");
   }
   struct stat st;
-  if (::fstat(fd.get(), &st) != 0) return explain(what_happened("look at the secret", path));
+  if (::fstat(fd.get(), &st) != 0) return explain(what_happened("stat the secret", path));
   if (!S_ISREG(st.st_mode)) return explain("The secret " + path + " is not a regular file.");
   if ((st.st_mode & 077) != 0) {
-    return explain("The secret " + path +
-                   " can be used by others than its owner. If that was so for long, replace it; then "
-                   "chmod 600 it.");
+    return explain(
+        "The secret " + path +
+        " is accessible to users other than its owner. Run chmod 600 on it, and replace the secret if someone "
+        "else may have read it.");
   }
   auto secret = read_secret_text(path);
-  if (!secret) return explain(secret.error() + " Copy it again from where the volume was made.");
+  if (!secret) return explain(secret.error() + " Copy it again from the server on which the volume was created.");
   return secret;
 }
 
 Explained<void> make_secret(const std::string& path) {
   std::array<uint8_t, kSecretSize> secret;
   if (::getrandom(secret.data(), secret.size(), 0) != static_cast<ssize_t>(secret.size())) {
-    return explain(std::string("The kernel gives no random bytes: ") + std::strerror(errno) + '.');
+    return explain(std::string("Cannot get random bytes from the kernel: ") + std::strerror(errno) + '.');
   }
   const std::string text = Id::from_bytes(secret.data()).hex() + Id::from_bytes(secret.data() + 16).hex() + '\n';
   unique_fd fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-  if (!fd) return explain(what_happened("make the secret", path));
+  if (!fd) return explain(what_happened("create the secret", path));
   // One write of 65 bytes is whole or not at all, but for a full disk.
   if (::write(fd.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) || ::fsync(fd.get()) != 0) {
     std::string sentence = what_happened("write the secret", path);

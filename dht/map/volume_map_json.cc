@@ -107,7 +107,7 @@ bool is_address_literal(const std::string& host) {
 BrickState state_of(const Members& brick) {
   const std::string state = brick.text("state");
   const auto found = std::find(std::begin(kStates), std::end(kStates), state);
-  if (found == std::end(kStates)) brick.refuse("state", "is none of active, leaving, gone");
+  if (found == std::end(kStates)) brick.refuse("state", "is not active, leaving or gone");
   return static_cast<BrickState>(found - std::begin(kStates));
 }
 
@@ -179,7 +179,7 @@ Layout parse_layout(const json& object, size_t index, const VolumeMap& map) {
   const uint64_t rule = members.number("rule", 1, UINT32_MAX);
   if (rule != static_cast<uint64_t>(HashRule::kXxh3Rendezvous1)) {
     throw Flaw{where + " uses the hash rule " + std::to_string(rule) +
-               ", which this program does not know. Update it on this machine."};
+               ", which this release does not support. Update voldfs on this machine."};
   }
   std::vector<Target> targets;
   std::set<uint16_t> ordinals;
@@ -189,12 +189,12 @@ Layout parse_layout(const json& object, size_t index, const VolumeMap& map) {
     const auto ordinal = static_cast<uint16_t>(target.number("ordinal", 1, wire::kOrdinalMax));
     const auto weight = static_cast<uint32_t>(target.number("weight", 0, UINT32_MAX));
     const BrickEntry* brick = map.brick(ordinal);
-    if (brick == nullptr) target.refuse("ordinal", "is of no brick of the map");
-    if (!ordinals.insert(ordinal).second) target.refuse("ordinal", "stands there twice");
+    if (brick == nullptr) target.refuse("ordinal", "does not refer to a brick of the map");
+    if (!ordinals.insert(ordinal).second) target.refuse("ordinal", "occurs twice");
     targets.push_back({ordinal, entry.contains("hashes_as") ? target.id_not_none("hashes_as") : brick->id, weight});
     has_weight = has_weight || weight > 0;
   }
-  if (!has_weight) throw Flaw{where + " has no target that names could be placed on."};
+  if (!has_weight) throw Flaw{where + " has no target with a weight above 0."};
   return Layout(epoch, HashRule::kXxh3Rendezvous1, std::move(targets));
 }
 
@@ -239,7 +239,7 @@ void check_requires(const Members& document) {
   for (const json& entry : document.array("requires", kRequiresMax)) {
     if (entry == kMoves || entry == kRequiresReplicas) continue;
     throw Flaw{"The volume uses the feature " + entry.dump(-1, ' ', true, json::error_handler_t::replace) +
-               ", which this program does not know. Update it on this machine."};
+               ", which this release does not support. Update voldfs on this machine."};
   }
 }
 
@@ -254,10 +254,10 @@ Task parse_task(const json& object, const VolumeMap& map) {
   Task task;
   task.id = members.id_not_none("id");
   const auto kind = std::find(std::begin(kTaskKinds), std::end(kTaskKinds), members.text("kind"));
-  if (kind == std::end(kTaskKinds)) members.refuse("kind", "is none of fix-layout, rebalance, remove-brick");
+  if (kind == std::end(kTaskKinds)) members.refuse("kind", "is not fix-layout, rebalance or remove-brick");
   task.kind = static_cast<TaskKind>(kind - std::begin(kTaskKinds));
   task.base_epoch = static_cast<uint32_t>(members.number("base_epoch", 1, UINT32_MAX));
-  if (map.layout(task.base_epoch) == nullptr) members.refuse("base_epoch", "is of no layout of the map");
+  if (map.layout(task.base_epoch) == nullptr) members.refuse("base_epoch", "does not refer to a layout of the map");
   task.force = members.flag("force", false);
   task.running = members.flag("running", true);
   return task;
@@ -267,22 +267,22 @@ VolumeMap parse_document(const json& json_document) {
   const Members document(json_document, "The map");
   const uint64_t format = document.number("format", 1, UINT64_MAX);
   if (format > kFormatWithRequires) {
-    throw Flaw{"The map has format " + std::to_string(format) + ", and this program knows format " +
-               std::to_string(kFormatWithRequires) + ". Update it on this machine."};
+    throw Flaw{"The map has format " + std::to_string(format) + ", but this release supports only formats up to " +
+               std::to_string(kFormatWithRequires) + ". Update voldfs on this machine."};
   }
   if (format == kFormatWithRequires) check_requires(document);
   if (document.text("checksum") != checksum_of(json_document)) {
     throw Flaw{
-        "The map's checksum does not match: it is damaged or was edited. Get a whole copy, for example "
-        ".voldfs/map.json of a brick."};
+        "The map's checksum does not match, so it is damaged or was edited. Use an intact copy, such as "
+        ".voldfs/map.json in a brick."};
   }
   VolumeMap map;
   const Members volume(document.at("volume"), "\"volume\" of the map");
   map.volume = volume.id_not_none("id");
   map.name = volume.text("name");
   if (!is_volume_name(map.name)) {
-    volume.refuse("name", "is not 1 to " + std::to_string(kVolumeNameMax) +
-                              " letters, digits, '.', '_' and '-' that begin with a letter or digit");
+    volume.refuse("name", "must consist of 1 to " + std::to_string(kVolumeNameMax) +
+                              " letters, digits, '.', '_' and '-', and start with a letter or digit");
   }
   map.incarnation = document.id_not_none("incarnation");
   map.parent_incarnation = document.id("parent_incarnation");
@@ -296,7 +296,7 @@ VolumeMap parse_document(const json& json_document) {
   map.root_home = static_cast<uint16_t>(document.number("root_home", 1, wire::kOrdinalMax));
   const BrickEntry* root_home = map.brick(map.root_home);
   if (root_home == nullptr || root_home->state == BrickState::kGone) {
-    document.refuse("root_home", "is of no brick that the volume has");
+    document.refuse("root_home", "does not refer to a current brick of the volume");
   }
   map.options = parse_options(document.at("options"));
   map.started = document.flag("started", true);
@@ -305,7 +305,7 @@ VolumeMap parse_document(const json& json_document) {
   map.quotas = std::move(*quotas);
   if (is_required(document, kMoves)) map.task = parse_task(document.at("task"), map);
   if (map.is_replicated() && !is_required(document, kRequiresReplicas))
-    document.refuse("requires", "lacks \"replicas\", although a brick has replicas");
+    document.refuse("requires", "does not contain \"replicas\", although a brick has replicas");
   return map;
 }
 

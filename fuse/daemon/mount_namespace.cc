@@ -28,7 +28,7 @@ Explained<MountNamespace> MountNamespace::find(const std::string& name) {
   }
   const bool is_known = ::stat("/proc/self/ns/mnt", &own) == 0;
   if (!is_known || wanted.st_dev != own.st_dev || ::ioctl(file.get(), NS_GET_NSTYPE) != CLONE_NEWNS)
-    return explain(path + " is no mount namespace: give a process id, or a file such as /proc/PID/ns/mnt");
+    return explain(path + " is not a mount namespace; specify a process id or a file such as /proc/PID/ns/mnt");
   if (wanted.st_ino == own.st_ino) return found;
   // mount(8) names a descriptor of its own, which goes when it exits. A namespace that is bound to a file stays there.
   std::error_code ignored;

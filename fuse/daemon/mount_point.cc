@@ -129,8 +129,8 @@ Explained<MountPoint> MountPoint::mount(const MountNamespace& space, const std::
       const int error = errno;
       const bool is_context = error == EINVAL && !options.contexts.empty();
       return explain("cannot mount on " + directory + ": " + std::strerror(error) +
-                     (error == EPERM ? "; mounting needs root" : "") +
-                     (is_context ? "; is SELinux enabled, and does its policy have these contexts?" : ""));
+                     (error == EPERM ? "; mounting requires root privileges" : "") +
+                     (is_context ? "; check that SELinux is enabled and that its policy defines these contexts" : ""));
     }
     if (const auto mounted = mount_on(directory.c_str())) return *mounted;
     return explain(directory + " was unmounted or moved while it was being mounted");
@@ -148,13 +148,13 @@ Explained<void> MountPoint::check() const {
       return answer(::stat(directory_.c_str(), &found));
     });
     if (const int error = root.wait(-1); error != 0)
-      return explain("the root of the mount does not answer: " + std::string(std::strerror(error)));
+      return explain("cannot access the root directory of the mount: " + std::string(std::strerror(error)));
     Apart space([this] {
       struct statvfs found {};
       return answer(::statvfs(directory_.c_str(), &found));
     });
     if (const int error = space.wait(-1); error != 0)
-      return explain("statfs of the mount fails: " + std::string(std::strerror(error)));
+      return explain("statfs failed on the mount: " + std::string(std::strerror(error)));
     return {};
   });
 }

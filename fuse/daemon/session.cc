@@ -114,19 +114,19 @@ Explained<void> Session::negotiate() {
   fuse_args args = FUSE_ARGS_INIT(1, arguments);
   mount_.session.reset(fuse_session_new(&args, &kOperations, sizeof kOperations, &mount_));
   fuse_opt_free_args(&args);  // libfuse has put its own in their place
-  if (!mount_.session) return explain("libfuse refused to make a session; its messages are in the log");
+  if (!mount_.session) return explain("libfuse could not create a session; see the log for details");
   fuse_custom_io io{};
   io.writev = send_through_channel;
   io.read = receive_nothing;
   unique_fd own(::fcntl(transport_.device(), F_DUPFD_CLOEXEC, 0));  // the session closes its descriptor
   if (!own || fuse_session_custom_io(mount_.session.get(), &io, sizeof io, own.get()) != 0)
-    return explain(std::string("cannot hand /dev/fuse to libfuse: ") + std::strerror(errno));
+    return explain(std::string("cannot pass /dev/fuse to libfuse: ") + std::strerror(errno));
   static_cast<void>(own.release());
 
   // INIT comes first, and nothing else before it is answered.
   WorkerBuffers buffers;
   const auto request = transport_.first_channel()->receive(buffers.request());
-  if (!request || request->empty()) return explain("the kernel ended the mount before it had begun");
+  if (!request || request->empty()) return explain("the kernel closed the FUSE connection before the mount was ready");
   ReplyChannel reply_through(transport_.first_channel());
   protocol::InitIn init{};
   std::memcpy(&init, request->data() + sizeof(protocol::InHeader),
@@ -138,7 +138,7 @@ Explained<void> Session::negotiate() {
   process(*request);
   accept_ring = false;
   if (fuse_session_exited(mount_.session.get()))
-    return explain("libfuse and the kernel found no common FUSE protocol; see the log");
+    return explain("libfuse and the kernel have no FUSE protocol version in common; see the log for details");
   return {};
 }
 

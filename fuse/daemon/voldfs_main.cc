@@ -45,9 +45,9 @@
 #include "fuse/protocol/limits.h"
 
 DEFINE_string(o, "", "Mount options, separated by commas, such as ro,log-level=debug. See mount.voldfs(8)");
-DEFINE_bool(foreground, false, "Stay in the foreground. Log to standard error unless log-file= is given");
+DEFINE_bool(foreground, false, "Stay in the foreground, and log to standard error unless log-file= is set");
 DEFINE_bool(sloppy, false, "Ignore mount options that are unknown or unsupported");
-DEFINE_bool(fake, false, "Check the source and the options, and mount nothing");
+DEFINE_bool(fake, false, "Check the source and the options, but do not mount");
 DEFINE_string(namespace, "", "Mount in the mount namespace of this process id or namespace file");
 
 namespace voldfs::fuse {
@@ -71,7 +71,8 @@ Explained<void> start_log(const Job& job) {
   } else {
     const std::string path = job.options.log_file.empty() ? default_log_file(job.directory) : job.options.log_file;
     const auto refuse = [&path](int error) {
-      return explain("cannot write the log " + path + " (log-file=FILE names another): " + std::strerror(error));
+      return explain("cannot write the log file " + path +
+                     " (use log-file=FILE to choose another): " + std::strerror(error));
     };
     if (path.ends_with('/')) return refuse(EISDIR);  // spdlog would make that directory
     try {
@@ -98,8 +99,8 @@ Explained<dht::NodePtr> find_root(dht::Volume& volume, const std::string& path) 
     start = end + 1;
     if (name.empty()) continue;
     const auto found = volume.lookup(node, name, {});
-    if (!found) return explain("directory " + path + " of the volume: " + std::strerror(found.error().code));
-    if (!found->node->is_directory()) return explain(path + " of the volume is not a directory");
+    if (!found) return explain("directory " + path + " in the volume: " + std::strerror(found.error().code));
+    if (!found->node->is_directory()) return explain(path + " in the volume is not a directory");
     node = found->node;
   }
   return node;
@@ -136,7 +137,7 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job, FoundVolume 
   auto volume = dht::Volume::open(std::move(found.map), std::move(found.secret), std::move(options), wait_ms);
   // Its bricks know of a rename that the map was too old for.
   if (volume && !name.empty() && (*volume)->map()->name != name)
-    return explain("What was volume " + name + " is volume " + (*volume)->map()->name + " now.");
+    return explain("Volume " + name + " has been renamed to " + (*volume)->map()->name + ".");
   return volume;
 }
 
@@ -152,7 +153,8 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job) {
   auto volume = open_volume(job, std::move(*found), from_copy ? copy_wait_ms : kMountWaitMs);
   if (volume || !from_copy) return volume;
   found = find_volume(job.source, job.options, Copies::kNot);
-  if (!found) return explain(volume.error() + " And " + found.error());
+  if (!found)
+    return explain(volume.error() + " Fetching the current volume configuration also failed: " + found.error());
   return open_volume(job, std::move(*found), kMountWaitMs);
 }
 
@@ -192,7 +194,7 @@ Explained<void> adjust_oom_score(int score) {
   if (file && ::write(file.get(), text.data(), text.size()) >= 0) return {};
   const int error = errno;
   return explain("cannot set oom-score-adj=" + text + ": " + std::strerror(error) +
-                 (error == EACCES ? "; to lower it needs CAP_SYS_RESOURCE" : ""));
+                 (error == EACCES ? "; lowering it requires CAP_SYS_RESOURCE" : ""));
 }
 
 // Ends the mount at SIGTERM or SIGINT.
@@ -244,8 +246,8 @@ std::string advice(const Mount& mount) {
   std::string setting;  // none before kernel 6.14
   std::ifstream("/sys/module/fuse/parameters/enable_uring") >> setting;
   if (mount.over_io_uring || mount.behaviour.over_io_uring == OverIoUring::kOff || setting != "N") return {};
-  return "mounted. It may be faster with FUSE over io_uring, which is off on this machine: echo Y > "
-         "/sys/module/fuse/parameters/enable_uring, and mount again (IO_URING in mount.voldfs(8))";
+  return "mounted. FUSE over io_uring may be faster, but is disabled on this machine. To enable it, run `echo Y > "
+         "/sys/module/fuse/parameters/enable_uring` and mount again (see IO_URING in mount.voldfs(8))";
 }
 
 // Mounts and serves until the end. `ready` is called once the kernel answers for the mount, with advice or nothing.
@@ -330,7 +332,8 @@ int serve_in_background(Job& job) {
       if (told.size() > 1 && ::isatty(STDERR_FILENO)) std::cerr << "voldfs: " << told.substr(1) << "\n";
       return 0;
     }
-    std::cerr << "voldfs: " << (told.empty() ? "ended before the mount worked; see its log" : told) << "\n";
+    std::cerr << "voldfs: "
+              << (told.empty() ? "the mount process exited before the mount was ready; see its log" : told) << "\n";
     ::waitpid(child, nullptr, 0);
     return kFailed;
   }
@@ -381,9 +384,10 @@ int remount(const Job& job) {
   std::optional<std::string> has;
   static_cast<void>(job.space.run([&] { has = options_of(job.directory); }));
   if (const std::string options = has ? without_effect(FLAGS_o, *has) : ""; !options.empty())
-    std::cerr << "voldfs: no effect on a mount that is there: " << options
-              << ". Unmount it and mount it again, or set the volume's option, which has one at once, as in "
-                 "`voldctl volume set VOLUME client.on-brick-down error`.\n";
+    std::cerr
+        << "voldfs: a remount cannot change these options: " << options
+        << ". Unmount and mount again, or set the corresponding volume option, which takes effect immediately (for "
+           "example, `voldctl volume set VOLUME client.on-brick-down error`).\n";
   return 0;
 }
 
@@ -419,7 +423,7 @@ int run(const std::string& source, const std::string& directory) {
   job.directory = std::move(*where);
   if (job.options.remount) return remount(job);
   if (is_mounted(job.space, job.directory))
-    return std::cerr << "voldfs: " << directory << " is mounted already\n", kAlreadyMounted;
+    return std::cerr << "voldfs: " << directory << " is already mounted\n", kAlreadyMounted;
   if (auto kernel = check_running_kernel(); !kernel) return refuse(kernel.error());
   if (!read) return refuse(read.error());
   ::mkdir("/var/log/voldfs", 0755);
@@ -434,7 +438,8 @@ int main(int argc, char** argv) {
   // to the next. What a request needs for itself comes from the thread's own cache, without a lock.
   ::mallopt(M_ARENA_MAX, 1);
   // Workers are detached. One that is still ending frees its OpenSSL state, which a cleanup at exit would free too.
-  if (::OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1) return voldfs::fuse::refuse("OpenSSL does not start");
+  if (::OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1)
+    return voldfs::fuse::refuse("cannot initialize OpenSSL");
   std::vector<std::string> words = voldfs::fuse::join_option_flags({argv, argv + argc});
   std::vector<char*> pointers;
   for (std::string& word : words) pointers.push_back(word.data());
@@ -446,7 +451,7 @@ int main(int argc, char** argv) {
       "  voldfs [--foreground] SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-o OPTIONS]",
       &argc, &argv);
   if (argc != 3) {
-    std::cerr << "voldfs: wants what to mount and where: voldfs MAPFILE|SERVER:/VOLUME DIRECTORY [-o OPTIONS]\n";
+    std::cerr << "voldfs: expected a volume and a mount point: voldfs MAPFILE|SERVER:/VOLUME DIRECTORY [-o OPTIONS]\n";
     return voldfs::fuse::kWrongCommandLine;
   }
   const int status = voldfs::fuse::run(argv[1], argv[2]);

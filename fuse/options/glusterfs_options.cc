@@ -26,8 +26,8 @@ constexpr std::string_view kGlusterfsNames[] = {
     // glusterfs_objection() looks at these.
     "aux-gfid-mount", "dump-fuse", "no-root-squash", "root-squash", "worm", "xlator-option"};
 
-constexpr std::string_view kNoWorm = "files would not be protected from changes; ro makes a mount read-only";
-constexpr std::string_view kNoSquash = "root would keep all its rights on the volume";
+constexpr std::string_view kNoWorm = "files would not be protected from changes; use ro for a read-only mount";
+constexpr std::string_view kNoSquash = "root would keep all its privileges on the volume";
 
 // The value is TRANSLATOR.KEY=VALUE. Nearly all keys tune a translator, but two kinds promise protection.
 std::string_view xlator_objection(std::string_view setting) {
@@ -50,8 +50,8 @@ std::optional<std::string_view> glusterfs_objection(const OptionItem& item) {
   const bool is_on = !item.value || parse_boolean(*item.value).value_or(true);
   if (name == "worm" && is_on) return kNoWorm;
   if ((name == "root-squash" && is_on) || (name == "no-root-squash" && !is_on)) return kNoSquash;
-  if (name == "aux-gfid-mount" && is_on) return "the mount would have no directory .gfid";
-  if (name == "dump-fuse") return "no dump would be written; log-level=debug and the mount's metrics tell more";
+  if (name == "aux-gfid-mount" && is_on) return "the mount would have no .gfid directory";
+  if (name == "dump-fuse") return "no dump would be written; use log-level=debug or the mount's metrics instead";
   if (name == "xlator-option") return xlator_objection(item.value.value_or(""));
   return "";
 }

@@ -30,7 +30,8 @@ struct Option {
 std::string seconds(const std::string& value, std::optional<double>& out) {
   char* end = nullptr;
   const double number = std::strtod(value.c_str(), &end);
-  if (value.empty() || *end != 0 || !(number >= 0 && number <= 1e6)) return "wants seconds, 0 to 1000000";
+  if (value.empty() || *end != 0 || !(number >= 0 && number <= 1e6))
+    return "must be a number of seconds from 0 to 1000000";
   out = number;
   return {};
 }
@@ -40,7 +41,7 @@ std::string number(const std::string& value, Number min, Number max, Number& out
   Number parsed{};
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), parsed);
   if (error != std::errc{} || end != value.data() + value.size() || parsed < min || parsed > max)
-    return "wants a number, " + std::to_string(min) + " to " + std::to_string(max);
+    return "must be a number from " + std::to_string(min) + " to " + std::to_string(max);
   out = parsed;
   return {};
 }
@@ -57,12 +58,12 @@ std::string level(const std::string& value, std::optional<std::string>& out) {
   if (lower == "warn") lower = "warning";  // as voldbrick and the volume's options spell it
   for (const auto& [name, spdlog_name] : kLevels)
     if (lower == name) return out = std::string(spdlog_name), std::string();
-  return "wants trace, debug, info, warning, error, critical or none";
+  return "must be trace, debug, info, warning, error, critical or none";
 }
 
 std::string on_off(const std::string& value, bool& out) {
   const auto on = parse_boolean(value);
-  if (!on) return "wants on or off";
+  if (!on) return "must be on or off";
   out = *on;
   return {};
 }
@@ -70,13 +71,13 @@ std::string on_off(const std::string& value, bool& out) {
 std::string transport(const std::string& value, bool& unix_sockets) {
   if (ascii_lower(value) == "auto") return unix_sockets = true, std::string();
   if (ascii_lower(value) == "tcp") return unix_sockets = false, std::string();
-  return "wants auto or tcp";
+  return "must be auto or tcp";
 }
 
 std::string direct_io(const std::string& value, DirectIo& out) {
   if (ascii_lower(value) == "auto") return out = DirectIo::kAuto, std::string();
   const auto on = parse_boolean(value);
-  if (!on) return "wants auto, on or off";
+  if (!on) return "must be auto, on or off";
   out = *on ? DirectIo::kOn : DirectIo::kOff;
   return {};
 }
@@ -95,9 +96,9 @@ std::string volume_name(MountOptions& options, const std::string& value) {
 
 // mount.glusterfs hands this list to the kernel.
 std::string nested_options(MountOptions& options, const std::string& value) {
-  if (value.find("fuse-mountopts") != std::string::npos) return "cannot hold itself";
+  if (value.find("fuse-mountopts") != std::string::npos) return "cannot be nested";
   const auto parsed = parse_mount_options(value, false, options);
-  return parsed ? "" : "holds a wrong option: " + parsed.error();
+  return parsed ? "" : "contains an invalid option: " + parsed.error();
 }
 
 template <unsigned long set>
@@ -111,7 +112,8 @@ std::string clear_flag(MountOptions& options, const std::string&) {
 std::string ignore(MountOptions&, const std::string&) { return {}; }
 
 std::string context(MountOptions& options, const char* name, const std::string& value) {
-  if (value.find('"') != std::string::npos) return "wants a security context, in double quotes if it has a comma";
+  if (value.find('"') != std::string::npos)
+    return "must be a security context, in double quotes if it contains a comma";
   if (!options.contexts.empty()) options.contexts += ',';
   options.contexts += std::string(name) + "=\"" + value + '"';
   return {};
@@ -141,7 +143,7 @@ const Option kOptions[] = {
     {"export", true,
      [](MountOptions& o, const std::string& v) -> std::string {
        o.behaviour.is_exported = ascii_lower(v) == "on";
-       return o.behaviour.is_exported || ascii_lower(v) == "auto" ? "" : "wants auto or on";
+       return o.behaviour.is_exported || ascii_lower(v) == "auto" ? "" : "must be auto or on";
      }},
     {"transport", true, [](MountOptions& o, const std::string& v) { return transport(v, o.unix_sockets); }},
     {"direct-io-mode", true, [](MountOptions& o, const std::string& v) { return direct_io(v, o.behaviour.direct_io); }},
@@ -153,7 +155,7 @@ const Option kOptions[] = {
      [](MountOptions& o, const std::string& v) -> std::string {
        if (ascii_lower(v) == "wait") return o.on_brick_down = client::OnBrickDown::kWait, std::string();
        if (ascii_lower(v) == "error") return o.on_brick_down = client::OnBrickDown::kError, std::string();
-       return "wants wait or error";
+       return "must be wait or error";
      }},
     {"brick-timeout", true,
      [](MountOptions& o, const std::string& v) { return number<uint32_t>(v, 0, 86'400, o.brick_timeout_s.emplace()); }},
@@ -170,7 +172,7 @@ const Option kOptions[] = {
     {"snapshot", true,
      [](MountOptions& o, const std::string& v) -> std::string {
        o.snapshot = v;
-       return v.empty() ? "wants a snapshot's name" : "";
+       return v.empty() ? "must be the name of a snapshot" : "";
      }},
     {"backup-volfile-servers", true, [](MountOptions& o, const std::string& v) { return servers(v, o.servers); }},
     {"backupvolfile-server", true, [](MountOptions& o, const std::string& v) { return servers(v, o.servers); }},
@@ -259,7 +261,7 @@ std::string unknown(const std::string& name) {
   std::string sentence = "unknown mount option \"" + name + "\"";
   if (edit_distance(name, nearest->name) <= std::max<size_t>(2, name.size() / 3))
     return sentence + "; did you mean \"" + std::string(nearest->name) + (nearest->has_value ? "=\"?" : "\"?");
-  return sentence + "; mount.voldfs(8) has those there are";
+  return sentence + "; see mount.voldfs(8) for the list of options";
 }
 
 // mount(8) keeps to itself what begins with x-; X- is for its helpers.
@@ -276,10 +278,10 @@ Explained<void> check_other(const OptionItem& item) {
   if (is_comment(item.name)) return {};
   if (const auto objection = glusterfs_objection(item)) {
     if (objection->empty()) return {};
-    return explain("mount option \"" + item.text + "\" of GlusterFS is not supported: " + std::string(*objection));
+    return explain("the GlusterFS mount option \"" + item.text + "\" is not supported: " + std::string(*objection));
   }
   if (find_option(item.name, !item.value))
-    return explain("mount option \"" + item.name + (item.value ? "\" takes no value" : "\" wants a value"));
+    return explain("mount option \"" + item.name + (item.value ? "\" does not take a value" : "\" requires a value"));
   return explain(unknown(item.name));
 }
 

@@ -22,7 +22,8 @@ Explained<std::string> absolute_path(const std::string& path) {
   if (path.empty() || path.front() == '/') return path;
   std::error_code error;
   const auto here = std::filesystem::current_path(error);
-  if (error) return explain(path + " is relative, and the working directory is not known: " + error.message());
+  if (error)
+    return explain(path + " is a relative path, and the working directory cannot be determined: " + error.message());
   return (here / path).string();
 }
 
@@ -49,7 +50,7 @@ Explained<void> check_hides_nothing(const std::string& directory, const dht::Vol
     for (const ReplicaEntry& brick : entry.members()) {
       const bool is_above = lies_in(brick.path, directory);
       if ((is_above || lies_in(directory, brick.path)) && holds_brick(brick.path))
-        return explain("mount point " + directory + (is_above ? " would hide" : " lies in") + " the brick " +
+        return explain("mount point " + directory + (is_above ? " would hide" : " is inside") + " the brick " +
                        brick.path + "; choose another directory");
     }
   }

@@ -44,15 +44,15 @@ Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::stri
   for (int tries = 0; tries < kMapAskTries; ++tries) {
     const auto answer = client::ask(address, asking, wire::Op::kMapGet);
     if (!answer) {
-      why = answer.error().is_errno() ? std::strerror(answer.error().code) : "refused";
+      why = answer.error().is_errno() ? std::strerror(answer.error().code) : "it refused the request";
       is_silent = answer.error().code == ETIMEDOUT || answer.error().code == EHOSTUNREACH;
       if (answer.error().code != EACCES) return explain(why);
-      why = "its bricks are of other volumes, or have another secret";
+      why = "its bricks belong to other volumes, or use a different secret";
       continue;
     }
     auto map = dht::VolumeMap::parse({reinterpret_cast<const char*>(answer->data()), answer->size()});
     if (!map || map->name == volume) return map;
-    why = "serves volume " + map->name + " there";
+    why = "it serves volume " + map->name + " on that port";
   }
   met_others = true;
   return explain(why);
@@ -69,7 +69,7 @@ std::optional<dht::VolumeMap> ask_daemon(const std::string& literal, const std::
 }
 
 std::string stopped_text(const std::string& volume) {
-  return "volume " + volume + " is stopped; on one of its nodes: voldctl volume start " + volume;
+  return "volume " + volume + " is stopped; start it on one of its servers with: voldctl volume start " + volume;
 }
 
 // `is_of_node`: the volume is known to be one of this node's cluster.
@@ -144,7 +144,7 @@ Explained<MountSource> map_file_source(const std::string& text) {
   if (!::realpath(text.c_str(), path)) {
     const int error = errno;
     return explain("volume map " + text + ": " + std::strerror(error) +
-                   (text.starts_with('/') ? "" : "; a volume is named as SERVER:/VOLUME"));
+                   (text.starts_with('/') ? "" : "; to mount a volume by name, use SERVER:/VOLUME"));
   }
   source.map_file = path;
   source.map_link = absolute_path(text).value_or(source.map_file);
@@ -160,7 +160,7 @@ Explained<MountSource> MountSource::parse(const std::string& text) {
   if (colon == std::string::npos || (::stat(text.c_str(), &found) == 0 && S_ISREG(found.st_mode)))
     return map_file_source(text);
   const auto refuse = [&text](const std::string& why) {
-    return explain("\"" + text + "\" is not a volume: " + why + "; write SERVER:/VOLUME");
+    return explain("\"" + text + "\" is not a valid mount source: " + why + "; use SERVER:/VOLUME");
   };
   MountSource source;
   auto servers = parse_servers(std::string_view(text).substr(0, colon));
@@ -168,7 +168,7 @@ Explained<MountSource> MountSource::parse(const std::string& text) {
   source.servers = std::move(*servers);
   const std::string path = text.substr(std::min(text.find_first_not_of('/', colon + 1), text.size()));
   source.volume = path.substr(0, path.find('/'));
-  if (source.volume.empty() || source.volume.starts_with('.')) return refuse("the volume's name is missing");
+  if (source.volume.empty() || source.volume.starts_with('.')) return refuse("the volume name is missing");
   auto subdirectory = normal_subdirectory(path.substr(source.volume.size()));
   if (!subdirectory) return explain(std::move(subdirectory.error()));
   source.subdirectory = std::move(*subdirectory);
@@ -203,7 +203,8 @@ Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, c
     is_stopped = is_stopped || map.has_value();
   }
   if (is_stopped) return explain(stopped_text(volume));
-  return explain("no server told where volume " + volume + " is (port " + std::to_string(port) + "):" + tried);
+  return explain("cannot get the configuration of volume " + volume + " from any server (port " + std::to_string(port) +
+                 "):" + tried);
 }
 
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options, Copies copies) {
@@ -212,7 +213,7 @@ Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions
   if (!found) return found;
   for (const std::string& name : options.volume_names) {
     if (name != found->map.name && Id::parse(name) != found->map.volume)
-      return explain("volume-name or volume-id says \"" + name + "\", but the source is volume " + found->map.name);
+      return explain("volume-name or volume-id is \"" + name + "\", but the source is volume " + found->map.name);
   }
   return found;
 }

@@ -28,7 +28,7 @@ Explained<std::vector<OptionItem>> split_options(std::string_view text) {
     if (at < text.size() && text[at] == '"') is_quoted = !is_quoted;
     if (at < text.size() && (is_quoted || text[at] != ',')) continue;
     const std::string_view item = text.substr(start, at - start);
-    if (is_quoted) return explain("a double quote is not closed in the mount option " + std::string(item));
+    if (is_quoted) return explain("missing closing double quote in the mount option " + std::string(item));
     if (!item.empty()) items.push_back(option_item(item));
     start = at + 1;
   }

@@ -33,9 +33,10 @@ Explained<std::vector<std::string>> parse_servers(std::string_view text) {
     if (part.empty()) continue;
     servers.push_back(canonical_host(part));
     if (!is_server(servers.back()))
-      return explain("\"" + std::string(part) + "\" is not a host name or address (a port is given by server-port=)");
+      return explain("\"" + std::string(part) +
+                     "\" is not a host name or address (use server-port= to specify a port)");
   }
-  if (servers.empty()) return explain("no server is named");
+  if (servers.empty()) return explain("no server is specified");
   return servers;
 }
 
@@ -48,7 +49,8 @@ Explained<std::vector<std::string>> parse_backup_servers(std::string_view text) 
       if (part.empty() && (&part == &parts.front() || &part == &parts.back())) continue;
       servers.push_back(canonical_host(part));
       if (!is_server(servers.back()))
-        return explain("wants SERVER:SERVER:..., with IPv6 addresses in brackets, as in [2001:db8::1]:[2001:db8::2]");
+        return explain(
+            "must have the form SERVER:SERVER:..., with IPv6 addresses in brackets, as in [2001:db8::1]:[2001:db8::2]");
     }
   }
   return servers;

@@ -96,15 +96,17 @@ Explained<AddressList> AddressList::parse(std::string_view text) {
   if (trim_blanks(text).empty()) return list;
   const auto entries = split_at(text, ',');
   if (entries.size() > kEntriesMax)
-    return explain("The list has more than " + std::to_string(kEntriesMax) + " entries. Give networks instead.");
+    return explain("The list has more than " + std::to_string(kEntriesMax) +
+                   " entries. Use networks instead of single addresses.");
   for (const std::string_view typed : entries) {
     const std::string entry = ascii_lower(trim_blanks(typed));
     if (is_address_pattern(entry)) {
       list.patterns_.push_back(entry);
     } else if (!list.add_network(entry)) {
-      return explain(quote_for_message(trim_blanks(typed)) +
-                     " is not an address (192.0.2.7), a network (192.0.2.0/24) or a pattern (192.0.2.*). Separate "
-                     "entries by commas, and give a host by its address.");
+      return explain(
+          quote_for_message(trim_blanks(typed)) +
+          " is not an address (192.0.2.7), a network (192.0.2.0/24) or a pattern (192.0.2.*). Separate entries "
+          "with commas. Host names are not supported.");
     }
     if (!list.text_.empty()) list.text_ += ',';
     list.text_ += trim_blanks(typed);

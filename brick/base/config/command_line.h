@@ -45,7 +45,7 @@ inline std::vector<std::string> split_at_commas(const std::string& list) {
 // Appends the flag. For --flagfile it appends the flags of the files instead.
 inline void expand(const FlagSetting& flag, int depth, std::vector<FlagSetting>& flags) {
   if (flag.name != "flagfile" || !flag.value) return flags.push_back(flag);
-  if (depth == kFlagFileDepthMax) exit_for_wrong_flags(flag.origin + "flag files include each other without end.");
+  if (depth == kFlagFileDepthMax) exit_for_wrong_flags(flag.origin + "the flag files include each other in a loop.");
   const bool is_one_file = ::access(flag.value->c_str(), F_OK) == 0;
   for (const std::string& path : is_one_file ? std::vector{*flag.value} : split_at_commas(*flag.value)) {
     const auto read = read_flag_file(path);
@@ -80,7 +80,7 @@ inline std::vector<FlagSetting> take_flags(int& argc, char** argv) {
 }
 
 inline std::string unknown_flag_sentence(const std::string& name) {
-  const std::string sentence = "there is no flag " + quote_for_message("--" + name) + ". ";
+  const std::string sentence = "unknown flag " + quote_for_message("--" + name) + ". ";
   std::vector<gflags::CommandLineFlagInfo> all;
   gflags::GetAllFlags(&all);
   const std::string lower = ascii_lower(name.substr(0, 64));
@@ -102,10 +102,10 @@ inline void set_flag(FlagSetting flag, const std::vector<std::string>& tolerated
     else exit_for_wrong_flags(flag.origin + unknown_flag_sentence(flag.name));
   }
   if (!flag.value && info.type != "bool")
-    exit_for_wrong_flags(flag.origin + "--" + info.name + " needs a value: --" + info.name + "=VALUE.");
+    exit_for_wrong_flags(flag.origin + "--" + info.name + " requires a value: --" + info.name + "=VALUE.");
   const std::string value = flag.value.value_or("true");
   if (gflags::SetCommandLineOption(info.name.c_str(), value.c_str()).empty())
-    exit_for_wrong_flags(flag.origin + quote_for_message(value) + " is not a value for --" + info.name + " (" +
+    exit_for_wrong_flags(flag.origin + quote_for_message(value) + " is not a valid value for --" + info.name + " (" +
                          (info.type == "bool" ? "true or false" : info.description) + ").");
 }
 

@@ -61,16 +61,16 @@ const char* doubt_about(std::string_view typed) {
   const std::string_view value = trim_blanks(typed);
   const auto has = [value](std::string_view part) { return value.find(part) != std::string_view::npos; };
   if (has_after_blank(typed, "#") || has_after_blank(typed, ";") || has_after_blank(typed, "//"))
-    return "a comment needs a line of its own.";
+    return "a comment must be on a separate line.";
   if (has_second_flag(typed) || has_after_blank(typed, "\\") || value.ends_with('\\'))
-    return "each flag needs a line of its own.";
+    return "each flag must be on a separate line.";
   if (value.starts_with('~') || value.starts_with('$') || has("/$") || has("${") || has("$("))
     return "~ and variables are not expanded.";
   if (has("\\ ") || has("/\"") || has("/'")) return "backslashes and quotes inside a value are not removed.";
   if (value.starts_with('=')) return "the line has a second =.";
   if (value.ends_with(';') || value.ends_with(',')) return "the line ends with a semicolon or a comma.";
   for (const char* quote : {"\xe2\x80\x98", "\xe2\x80\x9c", "\xe2\x80\x9e"}) {
-    if (value.starts_with(quote)) return "the value begins with a typographic quote.";
+    if (value.starts_with(quote)) return "the value starts with a typographic quote.";
   }
   return nullptr;
 }
@@ -95,10 +95,10 @@ Explained<std::string> flag_value_of(std::string_view typed) {
 
 // REQUIRES: the line is neither blank nor a comment.
 Explained<FlagSetting> parse_flag_line(std::string_view line) {
-  if (line.find('\0') != std::string_view::npos) return explain("the line has a zero byte.");
+  if (line.find('\0') != std::string_view::npos) return explain("the line contains a zero byte.");
   line.remove_prefix(trim_blanks(line).data() - line.data());
   if (!line.starts_with('-'))
-    return explain(quote_for_message(line) + " is not a flag. Write --NAME=VALUE, or begin a comment with #.");
+    return explain(quote_for_message(line) + " is not a flag. Write --NAME=VALUE, or start a comment with #.");
   FlagSetting flag = split_flag(line);
   flag.name = std::string(trim_blanks(flag.name));
   if (flag.name.empty() || flag.name.find_first_of(" \t") != std::string::npos)

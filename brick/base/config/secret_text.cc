@@ -22,8 +22,9 @@ Explained<std::vector<uint8_t>> parse_secret_text(std::string_view text, const s
   const auto line_of = [&](const char* at) { return "line " + std::to_string(line_number_at(text, at - text.data())); };
   if (const size_t other = digits.find_first_not_of("0123456789abcdefABCDEF"); other != std::string_view::npos) {
     const std::string_view rest = trim_blanks(digits.substr(other));
-    return refuse(line_of(rest.data()) + (other == kSecretDigitCount ? " has more text after them"
-                                                                     : " has a space, a break or another character"));
+    return refuse(line_of(rest.data()) + (other == kSecretDigitCount
+                                              ? " has extra text after the digits"
+                                              : " contains a space, a line break or another invalid character"));
   }
   if (digits.size() != kSecretDigitCount)
     return refuse(line_of(digits.data()) + " has " + std::to_string(digits.size()));

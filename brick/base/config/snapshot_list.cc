@@ -70,9 +70,10 @@ void SnapshotList::merge(const SnapshotList& other) {
 Explained<void> check_snapshot_name(std::string_view name) {
   constexpr std::string_view kAllowed = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-.";
   if (name.empty() || name.size() > NAME_MAX)
-    return explain("A snapshot's name has 1 to 255 characters, including its timestamp.");
+    return explain("A snapshot name must have 1 to 255 characters, including its timestamp.");
   if (name.find_first_not_of(kAllowed) != std::string_view::npos || name.front() == '-' || name.front() == '.')
-    return explain("A snapshot's name consists of letters, digits, '_', '-' and '.', and begins with no '-' or '.'.");
+    return explain(
+        "A snapshot name may contain only letters, digits, '_', '-' and '.', and must not start with '-' or '.'.");
   return {};
 }
 

@@ -84,16 +84,16 @@ Explained<SnapshotSchedule> SnapshotSchedule::parse(std::string_view text) {
     const std::string_view word = trim_blanks(text.substr(begin, end - begin));
     const auto rule = parse_keep_rule(word);
     if (!rule) {
-      return explain(quote_for_message(word) +
-                     " is no rule of a schedule. Give off, or counts and periods such as "
-                     "24x1h,30x1d. The units are s, m, h, d and w.");
+      return explain(
+          quote_for_message(word) +
+          " is not a valid schedule rule. Specify off, or counts and periods such as 24x1h,30x1d. The units are s, "
+          "m, h, d and w.");
     }
     if (std::ranges::count(schedule.rules, rule->period_s, &Rule::period_s) != 0)
       return explain("The schedule has two rules for the period " + period_text(rule->period_s) + ".");
     total += rule->count;
     if (total >= kSnapshotsMax) {
-      return explain(fmt::format("A schedule can keep at most {} snapshots, so that there is room for the next one.",
-                                 kSnapshotsMax - 1));
+      return explain(fmt::format("A schedule can keep at most {} snapshots.", kSnapshotsMax - 1));
     }
     schedule.rules.push_back(*rule);
     begin = end + 1;

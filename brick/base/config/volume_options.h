@@ -91,80 +91,82 @@ inline constexpr OptionRange kOwnerRange{OptionType::kInteger, -1, UINT32_MAX - 
 
 inline constexpr VolumeOption<Explained<AddressList>> kAllowOption{
     {"auth.allow", OptionRange{OptionType::kAddresses}, "*",
-     "The clients that may mount the volume. The hosts of its bricks need not be listed."}};
+     "The clients that may mount the volume. The servers that host its bricks do not have to be listed."}};
 inline constexpr VolumeOption<Explained<AddressList>> kRejectOption{
     {"auth.reject", OptionRange{OptionType::kAddresses}, "",
      "The clients that may not mount the volume, even if auth.allow lists them."}};
 inline constexpr VolumeOption<spdlog::level::level_enum> kBrickLogLevelOption{
-    {"brick.log-level", kLogLevelRange, "info", "The lowest level that the bricks of the volume log.",
-     OptionFormat::kAny}};
+    {"brick.log-level", kLogLevelRange, "info", "The log level of the volume's bricks.", OptionFormat::kAny}};
 inline constexpr VolumeOption<uint32_t> kMinFreeOption{
     {"brick.min-free", OptionRange{OptionType::kPercent, 0, 50}, "1",
-     "A brick with less free space or fewer free inodes than this gets no new files; they go to another brick.",
+     "The minimum percentage of free space and free inodes. If a brick has less, new files go to another "
+     "brick.",
      OptionFormat::kAny}};
 // Read it by wants_write_protection().
 inline constexpr VolumeOption<bool> kWriteProtectOption{
     {"brick.write-protect", OptionRange{OptionType::kBool}, "off",
-     "Whether the directory of a running brick is read-only for other programs. The default is on for a volume that "
-     "`volume create` of 0.5.0 or later has made."}};
+     "Whether the directory of a running brick is read-only for other programs. The default is on for volumes "
+     "created with `volume create` in release 0.5.0 or later."}};
 inline constexpr VolumeOption<uint32_t> kBrickDownTimeoutOption{
     {"client.brick-down-timeout", OptionRange{OptionType::kSeconds, 0, 86400}, "0",
-     "How long an operation waits for a brick that is down before it fails with EIO (client.on-brick-down=wait); 0: "
-     "no limit. A mount's own brick-timeout= wins.",
+     "How long an operation waits for an offline brick before it fails with EIO, if client.on-brick-down is "
+     "wait. 0 means no limit. The mount option brick-timeout= overrides this.",
      OptionFormat::kAny}};
 inline constexpr VolumeOption<spdlog::level::level_enum> kClientLogLevelOption{
-    {"client.log-level", kLogLevelRange, "info", "The lowest level that mounts log. A mount's own log-level= wins.",
+    {"client.log-level", kLogLevelRange, "info", "The log level of mounts. The mount option log-level= overrides this.",
      OptionFormat::kAny}};
 enum class BrickDownChoice { kWait, kError };
 inline constexpr VolumeOption<BrickDownChoice> kOnBrickDownOption{
     {"client.on-brick-down", OptionRange::one_of("wait|error"), "wait",
-     "Whether an operation waits for a brick that is down, or fails with EIO at once. Other bricks' "
-     "files are not affected. A mount's own on-brick-down= wins.",
+     "Whether an operation waits for an offline brick or fails immediately with EIO. Files on other bricks "
+     "are not affected. The mount option on-brick-down= overrides this.",
      OptionFormat::kAny}};
 inline constexpr VolumeOption<uint32_t> kMinInSyncOption{
     {"cluster.min-in-sync", OptionRange::one_of("auto|1|2|3"), "auto",
-     "How many replicas of a set must be in sync for it to serve, but at most all that store files. auto is 2 with "
-     "three copies, and 1 otherwise."}};
+     "How many replicas must be in sync for a replica set to be available, up to the number of replicas that "
+     "store files. auto means 2 with three copies, and 1 otherwise."}};
 enum class ThrottleChoice { kLazy, kNormal, kAggressive };
 inline constexpr VolumeOption<ThrottleChoice> kThrottleOption{
     {"cluster.rebal-throttle", OptionRange::one_of("lazy|normal|aggressive"), "normal",
-     "How much of its time a busy brick spends on a rebalance or a removal: 10, 50 or 100 percent.",
+     "How much of its time a busy brick spends on a rebalance or a brick removal: 10 percent (lazy), 50 "
+     "(normal) or 100 (aggressive).",
      OptionFormat::kGrowth}};
 // The path is short because a claim's id holds it, and CSI allows an id 128 bytes.
 inline constexpr VolumeOption<std::string> kClaimsDirectoryOption{
     {"csi.claims-directory", OptionRange{OptionType::kDirectory, 0, 48}, "",
-     "The directory in which Kubernetes makes its claims. Whoever has the volume's secret may set the limits of its "
-     "subdirectories."}};
+     "The directory in which the Kubernetes driver creates a subdirectory for each claim. Anyone who has the "
+     "volume's secret may set the quotas of these subdirectories."}};
 inline constexpr VolumeOption<bool> kReadOnlyOption{{"features.read-only", OptionRange{OptionType::kBool}, "off",
                                                      "Whether the bricks refuse every change with EROFS."}};
 inline constexpr VolumeOption<bool> kHasSnapshotsOption{
     {kSnapshotsOption, OptionRange{OptionType::kBool}, "off",
-     "Whether the volume can have snapshots. The first snapshot or schedule turns it on, for good."}};
+     "Whether snapshots are enabled for the volume. The first snapshot or schedule enables them permanently."}};
 inline constexpr VolumeOption<bool> kUssOption{{"features.uss", OptionRange{OptionType::kBool}, "on",
                                                 "Whether mounts show the snapshots of each directory in .snaps."}};
 inline constexpr VolumeOption<bool> kWriteBehindOption{
     {"performance.write-behind", OptionRange{OptionType::kBool}, "on",
-     "Whether a mount may gather its writes to a file that no other mount uses."}};
+     "Whether a mount may buffer writes to a file that no other mount is using."}};
 // Read it by lock_timeout_s(), which knows GlusterFS's names too.
 inline constexpr VolumeOption<uint32_t> kLockTimeoutOption{
     {"server.lock-timeout", OptionRange{OptionType::kSeconds, 5, 600}, "20",
-     "How long a mount that is dead, frozen or cut off keeps its file locks."}};
+     "How long a mount keeps its file locks after it has crashed, frozen or lost its connection."}};
 // Read it by SnapshotSchedule::of().
-inline constexpr OptionInfo kScheduleOption{kSnapshotKeepOption, OptionRange{OptionType::kSchedule}, "off",
-                                            "How often the bricks take a snapshot, and how many of those they keep."};
+inline constexpr OptionInfo kScheduleOption{
+    kSnapshotKeepOption, OptionRange{OptionType::kSchedule}, "off",
+    "How often snapshots are taken automatically, and how many of them are kept."};
 inline constexpr VolumeOption<uint32_t> kOwnerGidOption{
-    {"storage.owner-gid", kOwnerRange, "-1", "The group of the volume's root directory; -1 leaves it as it is."}};
+    {"storage.owner-gid", kOwnerRange, "-1", "The group of the volume's root directory. -1 leaves it unchanged."}};
 inline constexpr VolumeOption<uint32_t> kOwnerUidOption{
-    {"storage.owner-uid", kOwnerRange, "-1", "The owner of the volume's root directory; -1 leaves it as it is."}};
+    {"storage.owner-uid", kOwnerRange, "-1", "The owner of the volume's root directory. -1 leaves it unchanged."}};
 enum class EncryptionChoice { kOn, kOff, kRequired };
 inline constexpr VolumeOption<EncryptionChoice> kEncryptionOption{
     {"transport.encryption", OptionRange::one_of("on|off|required"), "on",
-     "Whether TCP connections to bricks use TLS. With on, programs of older releases connect in clear text; required"
-     " locks them out."}};
+     "Whether TCP connections to bricks use TLS. With on, old programs that do not support TLS connect "
+     "unencrypted. With required, they are refused."}};
 inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
     {"volume.dir-copies", OptionRange{OptionType::kInteger, 1, 2}, "2",
-     "How many bricks keep the record of each new directory. With 1, a lost brick cuts off the paths through its "
-     "directories.",
+     "How many bricks store the metadata of each new directory. With 1, all paths through a directory are "
+     "unavailable while its brick is offline.",
      OptionFormat::kAny}};
 
 // Sorted by key.
