@@ -148,7 +148,7 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
         parts.serves() && !voter.is_proposing && is_settled(*view, goal) && current + 1 == view->in_sync.size();
     replica.swept = primary->verifier().is_idle();
     replica.peers = describe_peers(parts, *primary, goal, voter);
-    replica.verification = describe_verification(primary->verifier().state(), goal);
+    replica.verification = describe_verification(primary->verifier().status(), goal);
   } else if (parts.roles != nullptr) {
     if (const auto last = parts.roles->last_verification(); last.finished_at != 0)
       replica.verification = describe_verification(last, goal);
@@ -165,7 +165,7 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
     pending += items_pending(member, *parts.copy, primary);
     sent_bytes += peer.earlier_heals_sent_bytes + (peer.heal.progress ? peer.heal.progress->bytes_sent.load() : 0);
   }
-  const VerificationStatus verification = primary.verifier().state();
+  const VerificationStatus verification = primary.verifier().status();
   const auto differences = std::ranges::count(verification.findings, false, &status::Difference::repaired);
   text.add("set_in_sync", "Data replicas of the set that are in sync and answer.", in_sync);
   text.add("set_data_replicas", "Data replicas that the set should have.", goal.data_replicas());

@@ -56,7 +56,7 @@ bool RoleSwitch::serves() const {
 
 void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
   const MutexLock lock(mutex_);
-  if (primary_) last_verification_ = primary_->verifier().state();
+  if (primary_) last_verification_ = primary_->verifier().status();
   last_verification_.is_running = false;  // the next primary goes on with it
   primary_ = std::move(primary);
   if (primary_ && is_stopping_.load()) primary_->block_replies();
