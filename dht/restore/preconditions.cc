@@ -67,7 +67,7 @@ class ProtectionProbe {
 
   std::string path_of(const Id& id) const {
     if (job_.trees.newer.find(id)) return job_.trees.newer.path_of(id);
-    return id.is_none() ? "The directory above " + job_.report.preview.path : job_.trees.older.path_of(id);
+    return id.is_none() ? "The parent directory of " + job_.report.preview.path : job_.trees.older.path_of(id);
   }
 
  private:
@@ -107,12 +107,12 @@ Explained<void> check_no_writers(const RestoreJob& job) {
   if (!open) return explain(open.error());
   if (open->empty()) return {};
   const Id& first = *open->begin();
-  return explain(
-      fmt::format("{} {} open for writing. Stop the programs that write there. A mount or a restore that "
-                  "was killed can count as a writer for 20 s.",
-                  job.trees.newer.find(first) ? job.trees.newer.path_of(first)
-                                              : "The removed file " + job.trees.older.path_of(first),
-                  is_or_are(open->size())));
+  return explain(fmt::format(
+      "{} {} open for writing. Stop the programs that are writing, and try again. After a mount or a restore is "
+      "killed, its files can count as open for 20 seconds.",
+      job.trees.newer.find(first) ? job.trees.newer.path_of(first)
+                                  : "The deleted file " + job.trees.older.path_of(first),
+      is_or_are(open->size())));
 }
 
 Explained<void> check_not_protected(const RestoreJob& job) {
@@ -122,16 +122,17 @@ Explained<void> check_not_protected(const RestoreJob& job) {
     const auto is_protected = probe.is_protected(id);
     if (!is_protected) {
       const int code = is_protected.error().code;
-      return explain(fmt::format(
-          "{} cannot be examined: {}.", probe.path_of(id),
-          code == ENOENT || code == ESTALE ? "it has changed meanwhile" : errno_message(is_protected.error())));
+      return explain(fmt::format("{} cannot be examined: {}.", probe.path_of(id),
+                                 code == ENOENT || code == ESTALE ? "it changed while the restore was being prepared"
+                                                                  : errno_message(is_protected.error())));
     }
     if (*is_protected) paths.push_back(probe.path_of(id));
     if (auto advanced = job.steps.advance(0); !advanced) return explain(job.pair.describe(advanced.error()));
   }
   if (paths.empty()) return {};
-  return explain(fmt::format("{} {} immutable or append-only. Clear that with chattr -ia, or restore another path.",
-                             std::ranges::min(paths), is_or_are(paths.size())));
+  return explain(
+      fmt::format("{} {} immutable or append-only. Clear these attributes with `chattr -ia`, or restore another path.",
+                  std::ranges::min(paths), is_or_are(paths.size())));
 }
 
 }  // namespace voldfs::dht

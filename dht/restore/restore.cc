@@ -61,8 +61,9 @@ Explained<void> check_space_and_choose_undo(RestoreJob& job, bool wants_undo) {
     if (!space) return explain(space.error());
   }
   if (!space->shortage.empty()) {
-    return explain(fmt::format("{} Make space there, or restore a smaller path. Do not delete snapshot {}.",
-                               space->shortage, job.pair.older.snapshot().name));
+    return explain(fmt::format(
+        "{} Free some space there, or restore a smaller directory. Do not delete snapshot {}, which you are restoring.",
+        space->shortage, job.pair.older.snapshot().name));
   }
   job.files.trimmed = std::move(space->trimmed);
   return {};
@@ -90,13 +91,14 @@ Explained<void> plan_and_check(RestoreJob& job, const RestoredPath& path, const 
     if (auto passed = check(job); !passed) return passed;
   if (auto fits = check_space_and_choose_undo(job, options.keeps_undo); !fits) return fits;
   if (options.agreed && !is_covered_by(job.report.preview, *options.agreed))
-    return explain("The files have changed since the question. Stop the programs that write there, and try again.");
+    return explain(
+        "The files have changed since the restore was previewed. Stop the programs that write to them, and try again.");
   return {};
 }
 
 Explained<void> delete_undo_snapshot(Volume& volume, const Snapshot& undo) {
   return delete_snapshot(volume, undo.name, undo.id).map_error([&](const std::string& why) {
-    return fmt::format("Snapshot {} is left over. {}", undo.name, why);
+    return fmt::format("The temporary snapshot {} could not be deleted. {}", undo.name, why);
   });
 }
 
@@ -111,7 +113,9 @@ Explained<RestoreReport> run_restore(Volume& volume, const Snapshot& snapshot, c
   if (!path) return explain(path.error());
   announce_restore(volume, snapshot);
   const auto present = take_snapshot(volume, {.name = options.undo_name, .has_timestamp = false});
-  if (!present) return explain("A restore first takes a snapshot of the present state. " + present.error());
+  if (!present)
+    return explain("The restore cannot start, because taking a snapshot of the current state failed. " +
+                   present.error());
   const auto pair = SnapshotPair::open(volume, snapshot, *present);
   if (!pair) return refuse_restore(volume, *present, pair.error());
 

@@ -19,7 +19,7 @@ std::string RestoreJob::describe_brick(SubvolumeId brick) const {
 }
 
 tl::unexpected<std::string> RestoreJob::brick_error(SubvolumeId brick, Error error) const {
-  return explain(fmt::format("Cannot ask {}: {}.", describe_brick(brick), errno_message(error)));
+  return explain(fmt::format("A request to {} failed: {}.", describe_brick(brick), errno_message(error)));
 }
 
 Result<wire::Reply> RestoreJob::send_step(SubvolumeId brick, const wire::SnapshotControlBody& body,

@@ -130,11 +130,11 @@ Explained<void> check_quota_growth(const RestoreJob& job, const Id& quota, const
   const uint64_t excess_blocks = excess(blocks, space->blocks, space->blocks_used, space->blocks_available);
   const uint64_t excess_objects = excess(objects, space->objects, space->objects_used, space->objects_available);
   if (excess_blocks == 0 && excess_objects == 0) return {};
-  return explain(fmt::format(
-      "The restore would exceed {} by {}. Raise the limit, or restore a smaller path.",
-      quota.is_none() ? "a quota above " + job.report.preview.path : "the quota of " + job.trees.newer.path_of(quota),
-      excess_blocks != 0 ? fmt::format("{} KiB", excess_blocks * (wire::kQuotaBlock >> 10))
-                         : fmt::format("{} files and directories", excess_objects)));
+  return explain(fmt::format("The restore would exceed {} by {}. Raise the limit, or restore a smaller directory.",
+                             quota.is_none() ? "the quota of a directory above " + job.report.preview.path
+                                             : "the quota of " + job.trees.newer.path_of(quota),
+                             excess_blocks != 0 ? fmt::format("{} KiB", excess_blocks * (wire::kQuotaBlock >> 10))
+                                                : fmt::format("{} files and directories", excess_objects)));
 }
 
 // The interrupted restore has passed the quota check, and this one must finish its work. A second check could refuse

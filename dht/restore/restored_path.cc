@@ -70,8 +70,10 @@ class PathWalk {
   }
 
   tl::unexpected<std::string> path_not_found(const std::string& path) const {
-    return explain(fmt::format("Neither snapshot {} nor the volume has {}. A path begins at the root of the volume.",
-                               pair_.older.snapshot().name, path));
+    return explain(fmt::format(
+        "Neither snapshot {} nor the volume contains {}. Specify the path from the root of the volume, without the "
+        "mount point.",
+        pair_.older.snapshot().name, path));
   }
 
   // Descends into a directory. As in .snaps, it is paired with the older directory that has the same id, even after a
@@ -79,7 +81,8 @@ class PathWalk {
   Explained<void> enter(const ComparedPath& step) {
     if (!step.older && !step.newer) return path_not_found(step.path);
     if (!step.newer || !step.newer->is_directory())
-      return explain(fmt::format("The volume has no directory {} now. Make it first, or restore it.", step.path));
+      return explain(fmt::format(
+          "The volume currently has no directory {}. Create it first, or restore that directory instead.", step.path));
     auto same = complete_or_none(pair_.older.directory(step.newer->id(), kAsRoot));
     if (!same) return explain(pair_.describe(same.error()));
     if (!*same && step.older && step.older->is_directory()) same = step.older;
@@ -95,12 +98,12 @@ class PathWalk {
     const auto former = target ? target_of(pair_.older, link.older) : target;
     if (!former) return explain(pair_.describe(former.error()));
     const auto refuse = [&](const char* why) {
-      return explain(fmt::format("{} is a symbolic link to {}, {}. Give a path without that link.", link.path,
+      return explain(fmt::format("{} is a symbolic link to {}, {}. Specify a path without that link.", link.path,
                                  quote_for_message(*target), why));
     };
     if (target->starts_with('/')) return refuse("which depends on where the volume is mounted");
-    if (link.older && *former != *target) return refuse("but led elsewhere in the snapshot");
-    if (++links_ > kFollowedLinksMax) return refuse("and the path has too many links");
+    if (link.older && *former != *target) return refuse("but it was different in the snapshot");
+    if (++links_ > kFollowedLinksMax) return refuse("and the path has too many levels of symbolic links");
     const std::deque<std::string> names = names_in_path(*target);
     rest_.names.insert(rest_.names.begin(), names.begin(), names.end());
     return {};
@@ -115,7 +118,7 @@ class PathWalk {
     }
     const MaybeObject& named = step.older ? step.older : step.newer;
     if (rest_.is_directory && named && !named->is_directory())
-      return explain(fmt::format("{} is not a directory{}. Give the path without the last slash.", step.path,
+      return explain(fmt::format("{} is not a directory{}. Specify the path without the trailing slash.", step.path,
                                  step.older ? " in the snapshot" : ""));
     return step;
   }
@@ -130,11 +133,11 @@ class PathWalk {
 }  // namespace
 
 Explained<RestoredPath> RestoredPath::parse(const std::string& path) {
-  if (path.empty()) return explain("The path is empty. The whole volume is \"/\".");
+  if (path.empty()) return explain("The path is empty. To restore the whole volume, specify \"/\".");
   RestoredPath parsed{names_in_path(path), path.ends_with('/') || path.ends_with("/.")};
   for (const std::string& name : parsed.names)
     if (!wire::check_name(name))
-      return explain(fmt::format("A path cannot have the name {}.", quote_for_message(name)));
+      return explain(fmt::format("The path must not contain the component {}.", quote_for_message(name)));
   return parsed;
 }
 

@@ -80,13 +80,15 @@ Result<bool> are_unequal(const Result<Value>& a, const Result<Value>& b) {
 
 Explained<SnapshotPair> SnapshotPair::open(Volume& volume, const Snapshot& older, const Snapshot& newer) {
   if (older.number > newer.number)
-    return explain(fmt::format("Snapshot {} is newer than {}. Name the older one first.", older.name, newer.name));
+    return explain(
+        fmt::format("Snapshot {} is newer than {}. Specify the older snapshot first.", older.name, newer.name));
   const auto found = list_snapshots(volume);
   if (!found) return explain(found.error());
   if (!found->brick_errors.empty()) return explain(found->brick_errors.front());
   for (const Snapshot* each : {&older, &newer}) {
     if (!found->list.find(each->number)) return explain(fmt::format("Snapshot {} has been deleted.", each->name));
-    if (found->list.is_broken(each->number)) return explain(fmt::format("Snapshot {} is broken.", each->name));
+    if (found->list.is_broken(each->number))
+      return explain(fmt::format("Snapshot {} is broken and cannot be read.", each->name));
   }
   Components& parts = volume.components();
   SnapshotPair pair{{parts.topology, parts.rpc, found->list, older}, {parts.topology, parts.rpc, found->list, newer}};
@@ -101,10 +103,13 @@ std::string errno_message(Error error) { return std::generic_category().message(
 std::string SnapshotPair::describe(Error error) const {
   if (error.code == ECANCELED) return "The comparison was interrupted.";
   if (error.code == ENOTUNIQ)
-    return "A directory has the id of a file, by damage or a modified client. Remove the directories that you do not know, or copy the files from .snaps.";
+    return "The snapshots cannot be compared, because a directory has the same internal ID as a file. The cause is "
+           "damage or a modified client. Remove any directories that you do not recognize, or copy the files from "
+           ".snaps instead.";
   const std::string cause = error.code == ESTALE ? "one of them has been deleted"
-                            : error.code == EIO  ? "a brick is down, or cannot read its part. Run voldctl doctor"
-                                                 : errno_message(error);
+                            : error.code == EIO
+                                ? "a brick is offline or cannot read its snapshot data. Run `voldctl doctor`"
+                                : errno_message(error);
   return fmt::format("Cannot compare the snapshots {} and {}: {}.", older.snapshot().name, newer.snapshot().name,
                      cause);
 }

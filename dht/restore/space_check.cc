@@ -99,7 +99,7 @@ void trim_if_short(const RestoreJob& job, RestoreDisk& disk, int64_t copied_byte
 }
 
 tl::unexpected<std::string> too_few_bytes(const std::string& where, int64_t needed, int64_t available) {
-  return explain(fmt::format("The restore needs {} MiB on {}, which has {} MiB free.",
+  return explain(fmt::format("The restore needs {} MiB on {}, which has only {} MiB available.",
                              (needed + kMibBytes - 1) / kMibBytes, where, available / kMibBytes));
 }
 
@@ -112,7 +112,7 @@ Explained<void> check_disk(const RestoreJob& job, const RestoreDisk& disk) {
   if (needed.bytes > available.bytes && (needs.has_data || needs.space.bytes + needs.transient_bytes > 0))
     return too_few_bytes(job.describe_brick(disk.brick), needed.bytes, available.bytes);
   if (needed.inodes > available.inodes && (needs.makes_files || needs.space.inodes > 0))
-    return explain(fmt::format("The restore needs {} inodes on {}, which has {} free.", needed.inodes,
+    return explain(fmt::format("The restore needs {} inodes on {}, which has only {} available.", needed.inodes,
                                job.describe_brick(disk.brick), available.inodes));
   return {};
 }

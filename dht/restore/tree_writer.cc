@@ -47,7 +47,7 @@ class TreeWriter {
     if (step) return {};
     const int code = step.error().code;
     if (code == ECANCELED) return explain("The restore was interrupted.");
-    const std::string cause = code == ESTALE  ? "it has changed meanwhile, or a snapshot has been deleted"
+    const std::string cause = code == ESTALE  ? "it was changed during the restore, or a snapshot was deleted"
                               : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
                                               : errno_message(step.error());
     return explain(fmt::format("Cannot restore {}: {}.", tree.path_of(name), cause));

@@ -51,7 +51,8 @@ Explained<MergedSnapshotList> sync_snapshot_list(Volume& volume) {
   for (Answer& answer : newer) *std::ranges::find(lists, answer.ordinal, &Answer::ordinal) = std::move(answer);
   found = calls.merge_lists(lists);
   if (found.is_authoritative) return found;
-  return explain("The brick that decides about snapshots is needed. " + joined(found.brick_errors, " "));
+  return explain("This requires the brick that has the master copy of the snapshot list. " +
+                 joined(found.brick_errors, " "));
 }
 
 Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id& id) {
@@ -61,7 +62,8 @@ Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id&
   if (snapshot == nullptr)
     return explain(fmt::format("Volume {} has no snapshot {}.", volume.map()->name, quote_for_message(name)));
   if (!id.is_none() && snapshot->id != id)
-    return explain(fmt::format("Snapshot {} has been replaced meanwhile, and was not deleted.", name));
+    return explain(fmt::format(
+        "Snapshot {} was not deleted, because another snapshot with that name has replaced it in the meantime.", name));
   return decide_at_root_home(volume, wire::SnapshotStep::kDelete, snapshot->number);
 }
 
@@ -73,7 +75,7 @@ Explained<std::set<uint32_t>> snapshots_in_use(Volume& volume, int64_t within_ms
     if (answer.status == fail(EINVAL)) continue;
     if (!answer.status) return explain(calls.describe_error(answer));
     const auto uses = wire::parse_array<wire::SnapshotUse>(answer.reply.data);
-    if (!uses) return explain(fmt::format("The answer of brick {} cannot be read.", answer.ordinal));
+    if (!uses) return explain(fmt::format("Brick {} sent an invalid reply.", answer.ordinal));
     for (const wire::SnapshotUse& use : *uses)
       if (use.idle_ms < within_ms) numbers.insert(use.snapshot);
   }

@@ -45,7 +45,7 @@ std::vector<Answer> ControlCalls::fetch_lists() const {
 Explained<SnapshotList> ControlCalls::parse_list(const Answer& answer) const {
   if (!answer.status) return explain(describe_error(answer));
   auto list = SnapshotList::parse({reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size()});
-  if (!list) return explain(name_of(answer.ordinal) + " has a list of snapshots that this release cannot read.");
+  if (!list) return explain(name_of(answer.ordinal) + " has a snapshot list that this release of voldfs cannot read.");
   return std::move(*list);
 }
 
@@ -73,9 +73,9 @@ std::vector<Answer> ControlCalls::push_list(const SnapshotList& list, const std:
 std::string ControlCalls::describe_error(const Answer& answer) const {
   const std::string brick = name_of(answer.ordinal);
   const Error error = answer.status.error();
-  if (!has_replied(answer) || !error.is_errno()) return brick + " does not answer.";
+  if (!has_replied(answer) || !error.is_errno()) return brick + " does not respond.";
   if (!answer.reply.name2.empty()) return brick + ": " + answer.reply.name2;
-  if (error.code == ENOSYS) return brick + " runs a release without snapshots: upgrade and restart it.";
+  if (error.code == ENOSYS) return brick + " runs a release that does not support snapshots. Upgrade and restart it.";
   return fmt::format("{}: {}.", brick, std::generic_category().message(error.code));
 }
 

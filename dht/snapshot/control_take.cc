@@ -112,7 +112,7 @@ class SnapshotAttempt {
   AttemptResult<void> check_with_map(const std::vector<Answer>& answers) const {
     if (auto all = check(answers); !all) return all;
     if (calls_.refresh_map(answers) && calls_.bricks() == bricks_ && calls_.root_home() == root_home_) return {};
-    return retryable_error("The volume's bricks are being changed.");
+    return retryable_error("The bricks of the volume are being changed. Try again later.");
   }
 
   // Two processes may each have prepared some of the bricks. The one that has prepared the root's home waits for the
@@ -135,7 +135,8 @@ class SnapshotAttempt {
     for (const Answer& answer : answers) {
       const auto lowest = answer.reply.body<wire::SnapshotNumber>();
       if (!lowest)
-        return permanent_error(fmt::format("Brick {} has named no number for the snapshot.", answer.ordinal));
+        return permanent_error(
+            fmt::format("Brick {} sent an invalid reply without a snapshot number.", answer.ordinal));
       snapshot_.number = std::max(snapshot_.number, lowest->number);
     }
     const MergedSnapshotList found = calls_.merge_lists(answers);
@@ -159,7 +160,7 @@ class SnapshotAttempt {
     if (auto all = check(holds); !all) return all;
     std::vector<std::byte> committed;
     for (const Answer& hold : holds) committed.insert(committed.end(), hold.reply.data.begin(), hold.reply.data.end());
-    if (committed.size() > wire::kDataMax) return retryable_error("Too many renames are under way.");
+    if (committed.size() > wire::kDataMax) return retryable_error("Too many renames are in progress. Try again later.");
     may_have_opened_ = true;
     if (auto all = check(calls_.send_step(bricks_, body(Step::kOpen), committed)); !all) return all;
     return check_with_map(calls_.send_step(bricks_, body(Step::kSync)));
@@ -174,8 +175,9 @@ class SnapshotAttempt {
         return retryable_error(calls_.describe_error(answer));
       if (!is_answer_lost(answer) && !has_failed_with(answer, EIO)) return check(answer);
       if (!backoff.wait()) {
-        return permanent_error(fmt::format("{} It is unknown whether snapshot {} was taken: list the snapshots later.",
-                                           calls_.describe_error(answer), snapshot_.name));
+        return permanent_error(
+            fmt::format("{} It is unknown whether snapshot {} was taken. Check later with `voldctl snapshot list`.",
+                        calls_.describe_error(answer), snapshot_.name));
       }
     }
   }
@@ -206,7 +208,7 @@ Explained<void> check_new_snapshot(const SnapshotList& list, const NewSnapshot& 
   if (!wanted.has_timestamp && list.find(wanted.name) != nullptr)
     return explain("Snapshot " + wanted.name + " already exists.");
   if (!list.has_place_for(wanted.name))
-    return explain(fmt::format("A volume can have at most {} snapshots: delete one first.", kSnapshotsMax));
+    return explain(fmt::format("A volume can have at most {} snapshots. Delete one first.", kSnapshotsMax));
   return {};
 }
 
@@ -218,7 +220,7 @@ Explained<Snapshot> take_snapshot(Volume& volume, const NewSnapshot& wanted) {
     if (!found) return explain(found.error());
     if (const auto allowed = check_new_snapshot(found->list, wanted); !allowed) return explain(allowed.error());
     if (!found->brick_errors.empty())
-      return explain("A snapshot needs every brick. " + joined(found->brick_errors, " "));
+      return explain("All bricks must be online to take a snapshot. " + joined(found->brick_errors, " "));
     auto taken = SnapshotAttempt(volume, wanted, deadline_ms).run();
     if (taken) return std::move(*taken);
     if (!taken.error().is_retryable || !backoff.wait()) return explain(taken.error().message);

@@ -120,12 +120,14 @@ Result<SnapshotNode> Snapshots::enter(const dht::NodePtr& dir, const SnapshotLis
 Explained<SnapshotNode> Snapshots::root_to_mount(const std::string& name, const std::string& path) {
   const std::string volume = volume_.map()->name;
   const auto all = list(0, {});
-  if (!all) return explain("no brick of volume " + volume + " tells its snapshots; see voldctl doctor");
+  if (!all)
+    return explain("cannot get the list of snapshots from any brick of volume " + volume +
+                   "; run voldctl doctor on a server");
   const Snapshot* const snapshot = (*all)->find(name);
   if (!snapshot)
     return explain("volume " + volume + " has no snapshot \"" + name +
-                   "\"; on one of its nodes: voldctl snapshot list " + volume);
-  if ((*all)->is_broken(snapshot->number)) return explain("snapshot " + name + " is broken, and cannot be read");
+                   "\"; to list its snapshots, run this on a server: voldctl snapshot list " + volume);
+  if ((*all)->is_broken(snapshot->number)) return explain("snapshot " + name + " is broken and cannot be read");
   const auto view = std::make_shared<const SnapshotView>(SnapshotView{reader_of(**all, *snapshot)});
   auto found = view->reader.directory(kRootId, {});
   for (const std::filesystem::path& part : std::filesystem::path(path))

@@ -18,8 +18,10 @@ namespace {
 constexpr int64_t kGuardWaitMs = 15'000, kAskGuardMs = 2'000;
 constexpr std::chrono::milliseconds kGuardPoll{50};
 constexpr const char* kSnapshotsLockOut =
-    "This turns on the volume's snapshots, for good. Then no older voldmgmt can join the cluster, and no older "
-    "voldbrick can serve the volume. Older mounts go on, without .snaps, but cannot make files whose brick is full or leaving. Do you want to continue?";
+    "Some bricks or mounts run an older release, and enabling snapshots cannot be undone. Servers that run a "
+    "release before 0.4.0 can then no longer join the cluster or serve this volume. Mounts from before 0.4.0 keep "
+    "working without .snaps, but cannot create a file that belongs on a brick that is full or being removed. Do "
+    "you want to continue?";
 
 // A brick reads the key when it takes the map, but a mount may bring the map before voldmgmt has written the key.
 bool is_guarded(const mgmt::Volume& volume, const mgmt::BrickInstance& brick) {
@@ -29,8 +31,9 @@ bool is_guarded(const mgmt::Volume& volume, const mgmt::BrickInstance& brick) {
 }
 
 Explained<mgmt::VolumePtr> await_guarded(const Place& place, const std::string& name) {
-  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
-  std::string late = "this node";
+  const Progress progress(place.quiet(),
+                          [&] { return "volume " + name + ": waiting for the bricks to enable snapshots"; });
+  std::string late = "this server";
   for (const int64_t until_ms = boottime_ms() + kGuardWaitMs; boottime_ms() < until_ms;
        std::this_thread::sleep_for(kGuardPoll)) {
     auto volume = read_volume_with_secrets(place, name);
@@ -41,7 +44,8 @@ Explained<mgmt::VolumePtr> await_guarded(const Place& place, const std::string& 
     if (found == bricks.end()) return volume;
     late = "brick " + mgmt::name_of(*found);
   }
-  return explain("Snapshots are on, but " + late + " has not got the servers' key from its voldmgmt yet. Try again.");
+  return explain("Snapshots are enabled, but " + late +
+                 " has not yet received the key that protects them (the servers' key) from its voldmgmt. Try again.");
 }
 
 }  // namespace
@@ -53,7 +57,7 @@ Explained<mgmt::VolumePtr> enable_snapshots(const Place& place, const std::strin
   if (::isatty(STDIN_FILENO) != 0 && runs_older_programs(place) && !confirm(place, kSnapshotsLockOut))
     return declined("snapshot");
   const auto result = change_volume(place, kRequestOp<mgmt::EnableSnapshots>, name, {});
-  if (!result) return explain("Snapshots cannot be turned on. " + result.error());
+  if (!result) return explain("Snapshots cannot be enabled. " + result.error());
   return await_guarded(place, name);
 }
 

@@ -26,7 +26,7 @@ Explained<VolumeSnapshots> ask_for_snapshots(const Reading& secrets, const std::
 
 void add_to_catalog(SnapshotCatalog& catalog, VolumeSnapshots each) {
   if (!each.found.is_authoritative)
-    catalog.gaps.push_back("The list of volume " + each.name() + " may be old. " +
+    catalog.gaps.push_back("The snapshot list of volume " + each.name() + " may be out of date. " +
                            joined(each.found.brick_errors, " "));
   catalog.volumes.push_back(std::move(each));
 }
@@ -56,7 +56,8 @@ Explained<void> choose_snapshot(SnapshotCatalog& catalog, const std::string& nam
   for (VolumeSnapshots& each : catalog.volumes) each.chosen.push_back(*each.found.list.find(name));
   if (!catalog.volumes.empty()) return {};
   if (!catalog.gaps.empty()) return explain("No snapshot " + name + " was found. " + joined(catalog.gaps, " "));
-  return explain("Snapshot " + name + " does not exist" + where + ". To list the snapshots: voldctl snapshot list.");
+  return explain("Snapshot " + name + " does not exist" + where +
+                 ". Run `voldctl snapshot list` to see the snapshots.");
 }
 
 }  // namespace
@@ -90,7 +91,7 @@ Explained<SnapshotCatalog> SnapshotCatalog::of_names(const Place& place, const A
   Arguments names = words;
   for (std::string& name : names) {
     if (const size_t at = name.find('@'); at != std::string::npos) {
-      if (volume && volume != name.substr(0, at)) return explain("Name snapshots of one volume.");
+      if (volume && volume != name.substr(0, at)) return explain("The snapshots must belong to the same volume.");
       volume = name.substr(0, at);
       name.erase(0, at + 1);
     }
@@ -106,7 +107,8 @@ Explained<SnapshotCatalog> SnapshotCatalog::of_names(const Place& place, const A
   if (catalog->volumes.size() == 1) return catalog;
   Arguments choices;
   for (const VolumeSnapshots& each : catalog->volumes) choices.push_back(each.name() + "@" + names[0]);
-  return explain("Several volumes have a snapshot " + names[0] + ". Name one of these: " + listed(choices) + ".");
+  return explain("Several volumes have a snapshot named " + names[0] + ". Specify one of these: " + listed(choices) +
+                 ".");
 }
 
 Explained<SnapshotCatalog> SnapshotCatalog::of_line(const Place& place, const VerbLine& line) {
@@ -118,7 +120,7 @@ Explained<void> SnapshotCatalog::check_complete() const {
   const bool has_complete_volume =
       std::ranges::any_of(volumes, [](const auto& each) { return each.found.is_authoritative; });
   return explain("Nothing was changed. " + joined(gaps, " ") +
-                 (has_complete_volume ? " For a snapshot of another volume, write VOLUME@NAME." : ""));
+                 (has_complete_volume ? " To select a snapshot of another volume, specify VOLUME@NAME." : ""));
 }
 
 Report SnapshotCatalog::report() const {
@@ -144,8 +146,9 @@ bool allows_snapshots(const Json& map) {
 
 Explained<void> check_started(const mgmt::Volume& volume) {
   if (volume.map.started) return {};
-  return explain(fmt::format("Volume {0} is not started, and snapshots need its bricks: voldctl volume start {0}.",
-                             volume.map.name));
+  return explain(
+      fmt::format("Volume {0} is not started, so its snapshots are unavailable. Run `voldctl volume start {0}` first.",
+                  volume.map.name));
 }
 
 void add_gap(Report& report, const std::string& sentence) {

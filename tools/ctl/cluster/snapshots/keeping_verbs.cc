@@ -21,12 +21,9 @@ namespace {
 constexpr int64_t kFirstSnapshotWaitMs = 5'000;  // for an election, or for the news that a file is closed
 constexpr std::chrono::milliseconds kFirstSnapshotPoll{100};
 constexpr const char* kEnablingSnapshots =
-    "This turns on the volume's snapshots, for good. It locks out older bricks and voldmgmt, and ends passthrough. "
-    "Older mounts can no longer make files whose brick is full or leaving.";
+    "Enabling snapshots permanently. Servers that run a release before 0.4.0 can then no longer serve this volume.";
 constexpr const char* kSnapshotCosts =
-    "While a snapshot needs a file, rm and a rebalance free none of its room. First overwrites and truncations copy "
-    "the old data. On a full disk they fail with ENOSPC, as can rm. A later chmod hides nothing in .snaps. See "
-    "snapshots.md.";
+    "Deleted or overwritten data keeps using disk space until the snapshots that contain it are deleted.";
 
 // A brick refuses a snapshot below half of brick.min-free. This leaves it some room to fill up meanwhile.
 bool is_too_full(const status::Brick& live, uint32_t min_free_percent) {
@@ -40,11 +37,13 @@ bool is_too_full(const status::Brick& live, uint32_t min_free_percent) {
 
 // Null: nothing is known to be in the way.
 const char* obstacle_to_snapshot(const status::Brick& live) {
-  if (!live.online) return "does not answer. A snapshot needs every brick, or a majority of its replicas.";
-  if (*live.adopting) return "is still adopting its files. Try again later.";
-  if (*live.unclean) return "is still being scrubbed. Try again later.";
+  if (!live.online)
+    return "is offline. To take a snapshot, every brick must be online, or a majority of each replica set.";
+  if (*live.adopting) return "is still adopting the files that were already in its directory. Try again later.";
+  if (*live.unclean) return "has not finished its name check (scrub). Try again later.";
   if (*live.pinned_files != 0)
-    return "has files that a mount on its host writes by passthrough. Stop the programs that have them open.";
+    return "has files that a mount on the same server is writing directly (passthrough). Stop the programs that "
+           "have them open.";
   return nullptr;
 }
 
@@ -59,7 +58,8 @@ Explained<void> check_ready_for_snapshot(const Place& place, const std::string& 
       return explain("Nothing was changed: brick " + host_and_path(brick) + " " + obstacle);
     for (const Json& instance : instances_of(brick))  // The fullest replica limits its set.
       if (is_too_full(reading->status->bricks.of(instance_id(instance)), min_free) && !instance.value("witness", false))
-        return explain("Nothing was changed: brick " + host_and_path(instance) + " is full. Make space there.");
+        return explain("Nothing was changed: brick " + host_and_path(instance) +
+                       " is too full for a snapshot. Free some disk space or inodes there.");
   }
   return {};
 }
@@ -76,7 +76,7 @@ struct PreparedVolume {
   bool was_enabled = false;
 
   tl::unexpected<std::string> failure(const std::string& why) const {
-    return explain(why + (was_enabled ? " Snapshots stay turned on for the volume." : ""));
+    return explain(why + (was_enabled ? " Snapshots remain enabled on the volume." : ""));
   }
 };
 
@@ -87,7 +87,7 @@ Explained<PreparedVolume> prepare_for_snapshots(const Place& place, const std::s
   if (!volume) return explain(volume.error());
   if (allows_snapshots(secrets->state.at("volumes").at(name).at("map"))) return PreparedVolume{*volume};
   if (secrets->from_files)
-    return explain("Nothing was changed: a volume's first snapshot needs voldmgmt. " + daemon_advice(place));
+    return explain("Nothing was changed: the first snapshot of a volume requires voldmgmt. " + daemon_advice(place));
   const auto ready = check_started(**volume).and_then([&] { return await_ready_for_snapshot(place, name); });
   if (!ready) return explain(ready.error());
   if (!place.json) fmt::print(stderr, "voldctl: {}\n", kEnablingSnapshots);
@@ -131,7 +131,7 @@ Explained<Report> show_schedules(const Place& place, const std::optional<std::st
 Explained<Report> create_snapshot(const Place& place, const VerbLine& line) {
   const dht::NewSnapshot wanted{.name = line["NAME"], .has_timestamp = !line.has("no-timestamp")};
   if (!wanted.has_timestamp && wanted.name == "all")
-    return explain("`snapshot delete all` means every snapshot, so choose another name.");
+    return explain("A snapshot cannot be named \"all\", because `snapshot delete all` deletes every snapshot.");
   if (const auto valid = dht::check_new_snapshot({}, wanted); !valid) return explain(valid.error());
   const auto prepared = prepare_for_snapshots(place, line["VOLUME"]);
   if (!prepared) return explain(prepared.error());
@@ -144,7 +144,8 @@ Explained<Report> create_snapshot(const Place& place, const VerbLine& line) {
   Report report{"snapshot create: " + taken->name + ": success\n",
                 {{"snapshot", VolumeSnapshots{prepared->volume}.json_of(*taken)}}};
   if (prepared->was_enabled) note_snapshot_costs(place, report);
-  if (line.has("description")) add_note(report, "voldfs keeps no description of a snapshot.");
+  if (line.has("description"))
+    add_note(report, "The description was ignored, because voldfs does not store snapshot descriptions.");
   return report;
 }
 
@@ -160,7 +161,7 @@ Explained<Report> delete_snapshots(const Place& place, const VerbLine& line) {
     report.text += "snapshot delete: " + names.back() + ": success\n";
   }
   if (names.empty()) report.text = kNoSnapshotsText;
-  else if (!confirm(place, "This deletes " + listed(names) + " for good. Do you want to continue?"))
+  else if (!confirm(place, "This permanently deletes " + listed(names) + ". Do you want to continue?"))
     return declined("snapshot delete");
 
   std::atomic<size_t> deleted = 0;
@@ -170,7 +171,7 @@ Explained<Report> delete_snapshots(const Place& place, const VerbLine& line) {
     const auto done = delete_chosen(each, deleted);
     if (done) continue;
     if (deleted == 0) return explain(done.error());
-    return explain(fmt::format("{} {} of {} snapshots are deleted. Repeat the command for the others.", done.error(),
+    return explain(fmt::format("{} Deleted {} of {} snapshots. Run the command again to delete the rest.", done.error(),
                                deleted.load(), names.size()));
   }
   return report;
@@ -190,8 +191,11 @@ Explained<Report> configure_snapshots(const Place& place, const VerbLine& line) 
   Report report{"snapshot config: " + name + ": " + success_text(*result) + "\n",
                 {{"volume", name}, {"keep", keep}, {"result", *result}}};
   if (prepared->was_enabled) note_snapshot_costs(place, report);
-  else if (schedule->is_off()) add_note(report, "Scheduled snapshots stay until you delete them.");
-  else add_note(report, "Surplus scheduled snapshots are deleted after the next one, or a day after a restore.");
+  else if (schedule->is_off()) add_note(report, "The existing scheduled snapshots remain until you delete them.");
+  else
+    add_note(report,
+             "Scheduled snapshots beyond this schedule are deleted when the next one is taken, but not within a day of "
+             "a restore.");
   return report;
 }
 

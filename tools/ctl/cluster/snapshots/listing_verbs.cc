@@ -26,7 +26,8 @@ Report with_snapshot_text(Report report, std::string text) {
     if (each.value("broken", false)) broken.push_back(each.value("volume", "") + "@" + each.value("name", ""));
   }
   if (!broken.empty())
-    add_note(report, "These snapshots are broken, and cannot be read. Delete them: " + listed(broken) + ".");
+    add_note(report,
+             "These snapshots are broken and cannot be read, so you should delete them: " + listed(broken) + ".");
   return report;
 }
 
@@ -44,7 +45,8 @@ void add_brick_usage(Report& report, const std::string& volume, const Json& bric
                                    {"free_bytes", *live.free_bytes},
                                    {"total_bytes", *live.total_bytes},
                                    {"error", kept.error}});
-  if (!live.online) add_gap(report, "Brick " + name + " does not answer, so its room is not counted.");
+  if (!live.online)
+    add_gap(report, "Brick " + name + " is offline, so the space that snapshots use on it is not included.");
   if (!kept.error.empty()) add_note(report, name + ": " + kept.error);
   for (Json& snapshot : report.json.at("snapshots")) {
     const auto part = std::ranges::find(kept.list, snapshot.at("number").get<uint64_t>(), &status::Snapshot::number);
@@ -63,8 +65,8 @@ std::string kept_by_bricks_text(const Json& bricks) {
                known(brick.at("deleting").dump())});
   }
   return "\n" + table.text() +
-         "\nKept is an estimate, for one replica, of what has changed up to the next snapshot.\n"
-         "Deleting a snapshot frees only what no older one needs.\n";
+         "\n\"Kept\" estimates the space, per replica, of the old data saved between a snapshot and the next one.\n"
+         "Deleting a snapshot frees only the data that no older snapshot needs.\n";
 }
 
 }  // namespace

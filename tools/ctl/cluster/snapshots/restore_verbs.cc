@@ -46,7 +46,8 @@ class NotedInterrupt {
 Explained<std::unique_ptr<dht::Volume>> open_to_read_chosen(const VolumeSnapshots& from) {
   for (const Snapshot& each : from.chosen) {
     if (from.found.list.is_broken(each.number))
-      return explain("Snapshot " + each.name + " is broken. Choose a later one: voldctl snapshot list.");
+      return explain("Snapshot " + each.name +
+                     " is broken and cannot be read. Choose a later one from `voldctl snapshot list`.");
   }
   return open_as_server(*from.volume);
 }
@@ -111,28 +112,29 @@ Report report_of_restore(const VolumeSnapshots& from, const std::string& path, c
     report.text += done.missing_quotas.empty() ? ": nothing differed\n" : ": only quotas differed\n";
     return report;
   }
-  report.text += fmt::format("\nNames brought back: {}. Names removed: {}. Data copied: {}.\n", done.names_restored,
+  report.text += fmt::format("\nPaths restored: {}. Paths removed: {}. Data copied: {}.\n", done.names_restored,
                              done.names_removed, bytes_text(done.copied_bytes));
   const std::string& resolved = done.preview.path;
   if (done.undo) {
-    report.note = fmt::format("To undo it: voldctl snapshot restore {}@{}{}\nThat snapshot stays until you delete it.",
-                              from.name(), done.undo->name, resolved == "/" ? "" : " " + quoted_for_shell(resolved));
+    report.note = fmt::format(
+        "To undo the restore, run: voldctl snapshot restore {}@{}{}\nThat snapshot remains until you delete it.",
+        from.name(), done.undo->name, resolved == "/" ? "" : " " + quoted_for_shell(resolved));
   } else {
-    report.note = "No snapshot of the previous state was kept, to save space.";
+    report.note = "This restore cannot be undone. To save space, no snapshot of the previous state was kept.";
   }
   if (done.preview.is_path_new)
-    add_note(report, fmt::format("{} was removed, because snapshot {} does not have it.", quote_for_message(resolved),
-                                 from.chosen[0].name));
+    add_note(report, fmt::format("{} was removed, because it does not exist in snapshot {}.",
+                                 quote_for_message(resolved), from.chosen[0].name));
   for (const std::string& each : done.ended_quotas) {
     report.json["ended_quotas"].push_back(escape_invalid_utf8(each));
-    add_note(report, "The quota of " + quote_for_message(each) + " has ended with its directory.");
+    add_note(report, "The quota of " + quote_for_message(each) + " was removed together with that directory.");
   }
   return report;
 }
 
 // Returns the version of the map that has the quota.
 Explained<uint64_t> set_missing_quota(const Place& place, const std::string& volume, const dht::MissingQuota& quota) {
-  if (escape_invalid_utf8(quota.path) != quota.path) return explain("Its path is not UTF-8.");
+  if (escape_invalid_utf8(quota.path) != quota.path) return explain("Its path is not valid UTF-8.");
   uint64_t map_version = 0;
   for (const auto& [action, limit] : {std::pair(mgmt::QuotaAction::kLimitUsage, quota.bytes),
                                       std::pair(mgmt::QuotaAction::kLimitObjects, quota.objects)}) {
@@ -164,7 +166,7 @@ void set_missing_quotas(const Place& place, const std::string& volume, const std
     report.exit_code = kExitPartial;
   }
   if (map_version == 0) return;
-  report.text += fmt::format("Quotas set again: {}.\n", report.json["restored_quotas"].size());
+  report.text += fmt::format("Quotas restored: {}.\n", report.json["restored_quotas"].size());
   if (const auto asked = await_quota_change(place, volume, map_version, report); !asked) {
     add_note(report, "It is not known whether the bricks enforce the quotas yet. " + asked.error());
     report.exit_code = kExitPartial;
@@ -174,20 +176,20 @@ void set_missing_quotas(const Place& place, const std::string& volume, const std
 std::string question_of_restore(const VolumeSnapshots& from, const dht::RestorePreview& preview) {
   const Snapshot& snapshot = from.chosen[0];
   const std::string what = preview.path == "/" ? "all" : quote_for_message(preview.path);
-  std::string text =
-      preview.is_path_new
-          ? fmt::format("This REMOVES {} of volume {}, because snapshot {} does not have it.", what, from.name(),
-                        snapshot.name)
-          : fmt::format("This takes {} of volume {} back to {} UTC.", what, from.name(), time_text(snapshot.created_s));
+  std::string text = preview.is_path_new
+                         ? fmt::format("This REMOVES {} from volume {}, because it does not exist in snapshot {}.",
+                                       what, from.name(), snapshot.name)
+                         : fmt::format("This restores {} of volume {} to its state at {} UTC.", what, from.name(),
+                                       time_text(snapshot.created_s));
   const auto add = [&](const char* heading, uint64_t count, const std::vector<std::string>& paths) {
     text += fmt::format(" {}: {}", heading, count);
     for (size_t i = 0; i < paths.size(); ++i) text += (i == 0 ? " (" : ", ") + quote_for_message(paths[i]);
     text += paths.empty() ? "." : count > paths.size() ? ", ...)." : ").";
   };
-  add("Names to bring back", preview.names_restored, preview.some_restored);
-  add("Names to remove", preview.names_removed, preview.some_removed);
-  add("Changes of data or attributes to take back", preview.objects_reverted, preview.some_reverted);
-  return text + (preview.keeps_undo ? " The present state is kept as a snapshot." : " This CANNOT be undone.") +
+  add("Paths to restore", preview.names_restored, preview.some_restored);
+  add("Paths to remove", preview.names_removed, preview.some_removed);
+  add("Paths whose data or attributes will be reverted", preview.objects_reverted, preview.some_reverted);
+  return text + (preview.keeps_undo ? " The current state will be saved as a snapshot." : " This CANNOT be undone.") +
          " Do you want to continue?";
 }
 
@@ -232,7 +234,7 @@ Explained<Report> show_snapshot_diff(const Place& place, const VerbLine& line) {
   if (!catalog) return explain(catalog.error());
   const VolumeSnapshots& from = catalog->volumes[0];
   const Snapshot &older = from.chosen[0], &newer = from.chosen[1];
-  if (older.number > newer.number) return explain("Name the older snapshot first, which is " + newer.name + ".");
+  if (older.number > newer.number) return explain("Specify the older snapshot first, which is " + newer.name + ".");
   const auto volume = open_to_read_chosen(from);
   if (!volume) return explain(volume.error());
 
@@ -256,7 +258,7 @@ Explained<Report> show_snapshot_diff(const Place& place, const VerbLine& line) {
 Explained<Report> restore_from_snapshot(const Place& place, const VerbLine& line) {
   const std::string path = line.has("PATH") ? line["PATH"] : "/";
   if (!path.starts_with('/'))
-    return wrong_line("snapshot restore: PATH begins with a slash, at the root of the volume.");
+    return wrong_line("snapshot restore: PATH must start with a slash, which is the root of the volume.");
   const auto catalog = SnapshotCatalog::of_names(place, line.all("SNAPSHOT"));
   if (!catalog) return explain(catalog.error());
   const VolumeSnapshots& from = catalog->volumes[0];
