@@ -349,7 +349,7 @@ TEST(SnapshotOfPassthrough, Reader_DoesNotPreventIt_AndAMappingBesideItChangesNo
   mapper.reset();
   appender.reset();
   bytes[0] = bytes[kSize - 1] = 'n';
-  EXPECT_FALSE(dht::take_snapshot(*site.connect(), {.name = "refused", .patience_ms = 0}));
+  EXPECT_FALSE(dht::take_snapshot(*site.connect(), {.name = "refused", .retry_timeout_ms = 0}));
   ::munmap(bytes, kSize);
   ASSERT_TRUE(eventually(is_unpinned));
   site.take("third");

@@ -319,7 +319,7 @@ TEST(SnapshotOfPassthrough, File_IsStillHandedOut_RefusesTheSnapshotByName) {
   ASSERT_EQ(::pwrite(file.get(), "old", 3, 0), 3);
   ASSERT_EQ(volume.requests(0, "write"), 0U);
   const SnapshotSite site(volume);
-  const auto refused = dht::take_snapshot(*site.connect(), {.name = "refused", .patience_ms = 300});
+  const auto refused = dht::take_snapshot(*site.connect(), {.name = "refused", .retry_timeout_ms = 300});
   ASSERT_FALSE(refused);
   EXPECT_THAT(refused.error(), testing::HasSubstr("handed-out"));
   EXPECT_TRUE(site.list().snapshots.empty());
