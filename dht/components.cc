@@ -97,7 +97,7 @@ Explained<void> reach_root(const Namespace& ns, uint32_t wait_ms) {
   for (const SubvolumeId ordinal : ns.topology.all_ordinals())
     if (ordinal != map->root_home) ordinals.push_back(ordinal);
 
-  std::string why = "no brick is in the map";
+  std::string why = "the volume map contains no bricks";
   do {
     for (const SubvolumeId ordinal : ordinals) {
       Subvolume* subvolume = ns.topology.subvolume(ordinal);
@@ -117,8 +117,8 @@ Explained<void> reach_root(const Namespace& ns, uint32_t wait_ms) {
     std::this_thread::sleep_for(kRootPoll);
   } while (boottime_ms() < begin + wait_ms);
   return explain(fmt::format(
-      "No brick of volume {} answers; the last one tried: {}. Check that the bricks run and that the map and its "
-      "secret are this volume's.",
+      "No brick of volume {} is available (last attempt: {}). Check that the bricks are running, and that the volume "
+      "map and the secret belong to this volume.",
       map->name, why));
 }
 

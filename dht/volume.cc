@@ -67,7 +67,7 @@ Volume::~Volume() = default;
 Explained<std::unique_ptr<Volume>> Volume::open(VolumeMap map, std::vector<uint8_t> secret, VolumeOptions options,
                                                 uint32_t wait_ms) {
   if (map.bricks.empty() || map.layouts.empty())
-    return explain("The volume map names no brick: nothing can be mounted.");
+    return explain("The volume map contains no bricks, so the volume cannot be mounted.");
   options.client.volume = map.volume;
   options.client.secret = std::move(secret);
   if (options.client.client.is_none()) options.client.client = Id::random();

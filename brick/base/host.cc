@@ -53,14 +53,15 @@ Explained<std::vector<std::string>> resolve_all(const std::string& host) {
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* list = nullptr;
   const int error = ::getaddrinfo(host.c_str(), nullptr, &hints, &list);
-  if (error != 0) return explain("The host " + host + " has no address: " + ::gai_strerror(error) + '.');
+  if (error != 0) return explain("Cannot resolve the host name " + host + ": " + ::gai_strerror(error) + '.');
   const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owner(list, &::freeaddrinfo);
   std::vector<std::string> addresses;
   for (const addrinfo* each = list; each; each = each->ai_next) {
     std::array<char, NI_MAXHOST> literal{};
     const int printed =
         ::getnameinfo(each->ai_addr, each->ai_addrlen, literal.data(), literal.size(), nullptr, 0, NI_NUMERICHOST);
-    if (printed != 0) return explain("The address of " + host + " cannot be printed: " + ::gai_strerror(printed) + '.');
+    if (printed != 0)
+      return explain("The address of " + host + " cannot be converted to text: " + ::gai_strerror(printed) + '.');
     addresses.emplace_back(literal.data());
   }
   return addresses;

@@ -225,8 +225,8 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
 // Takes up what an earlier life has left.
 Explained<void> BrickServer::Impl::load() {
   if (auto loaded = sessions.load(*store, recover_intent); !loaded) {
-    return explain("The sessions of " + options.store.path + " cannot be read (error " +
-                   std::to_string(loaded.error().code) + "): see .voldfs/sessions there.");
+    return explain("The client sessions of the brick " + options.store.path + " cannot be read (error " +
+                   std::to_string(loaded.error().code) + "). Check .voldfs/sessions in the brick.");
   }
   if (auto loaded = load_movers(state); !loaded)
     return explain(store->directory().complaint("cannot read .voldfs/mover", loaded.error()));
@@ -240,7 +240,7 @@ Explained<void> BrickServer::Impl::load() {
 
 Explained<void> BrickServer::Impl::watch_damage() {
   auto watch = store::DamageWatch::open(store->dot(), store->unclean(), [&own = *store] { own.set_unclean(); });
-  if (!watch) return explain(store->directory().complaint("cannot map .voldfs/changed", watch.error()));
+  if (!watch) return explain(store->directory().complaint("cannot memory-map .voldfs/changed", watch.error()));
   store->directories().set_watch(std::move(*watch));
   return {};
 }

@@ -29,9 +29,9 @@ Result<void> try_positions(int dir, int /*file*/) {
 }
 
 constexpr std::array<FileSystemRequirement, 2> kStoreRequirements{{
-    {try_opening_handles, "has no file handles", "use ext4, xfs or btrfs, and run as root with CAP_DAC_READ_SEARCH",
-     true},
-    {try_positions, "has directory positions that do not fit into 53 bits", kUseAnotherFileSystem, false},
+    {try_opening_handles, "does not support file handles",
+     "use ext4, xfs or btrfs, and run as root with CAP_DAC_READ_SEARCH", true},
+    {try_positions, "uses directory offsets that do not fit into 53 bits", kUseAnotherFileSystem, false},
 }};
 
 }  // namespace

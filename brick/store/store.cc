@@ -110,10 +110,11 @@ Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options, const
   if (!opened) return explain(opened.error());
   const BrickDirectory& directory = **opened;
   if (directory.is_replica())
-    return explain(directory.complaint("is a replica, and serves only with its set: start it with the volume's map."));
+    return explain(directory.complaint(
+        "is a replica, and can run only as part of its replica set. Start it with the volume map."));
   if (!directory.replicas().empty()) {
     return explain(directory.complaint(
-        "has replicas in the volume map, but is none of them yet: start it once with --init --first_replica."));
+        "has replicas in the volume map, but is not yet a replica itself. Start it once with --init --first_replica."));
   }
   if (auto done = probe_for_existing_brick(directory.dot(), options.path); !done) return explain(done.error());
   if (auto done = before ? before(*opened) : Explained<void>(); !done) return explain(done.error());
@@ -151,10 +152,10 @@ Explained<void> Store::Impl::open_folders() {
   const Folder folders[] = {{"tmp", tmp}, {"open", open_dir}, {"parked", parked}, {"backup", backups}, {"txn", txn}};
   for (const Folder& folder : folders) {
     if (exists_at(dot, folder.name) != true && disk().mkdirat(dot, folder.name, 0700) != 0) {
-      return explain(directory->complaint(std::string("lacks .voldfs/") + folder.name, Error::from_errno()));
+      return explain(directory->complaint(std::string("cannot create .voldfs/") + folder.name, Error::from_errno()));
     }
     folder.fd.reset(openat(dot, folder.name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    if (!folder.fd) return explain(directory->complaint(std::string("lacks .voldfs/") + folder.name + "."));
+    if (!folder.fd) return explain(directory->complaint(std::string("cannot open .voldfs/") + folder.name + "."));
   }
   if (auto emptied = empty_folder(tmp.get(), parked.get()); !emptied) {
     return explain(directory->complaint("cannot empty .voldfs/tmp", emptied.error()));
@@ -169,19 +170,21 @@ Explained<void> Store::Impl::open_folders() {
   }
   auto settled = SettledTxns::open(dot);
   if (!settled)
-    return explain(directory->complaint("cannot note what it settles", settled.error()));
+    return explain(directory->complaint("cannot open .voldfs/settled", settled.error()));
   settled_txns = std::move(*settled);
   auto shift = find_position_shift(dot);
-  if (!shift) return explain(directory->complaint("is on a file system whose directory positions do not fit into 53 bits."));
+  if (!shift)
+    return explain(directory->complaint("is on a file system whose directory offsets do not fit into 53 bits."));
   position_shift = *shift;
 
   Identity identity = directory->identity();
   const std::string here = file_system_of(root);
   const bool moved = !is_on(root, identity.file_system);
   if (moved && !options.init) {
-    return explain(directory->complaint("is a copy: it was made on another file system (" + identity.file_system + ", not " +
-                             here + "). If the original is gone for good: voldctl brick init --path=" + options.path +
-                             " --map=" + options.path + "/.voldfs/map.json."));
+    return explain(directory->complaint(
+        "is a copy: it was created on another file system (" + identity.file_system + ", not " + here +
+        "). If the original is permanently gone, run: voldctl brick init --path=" + options.path +
+        " --map=" + options.path + "/.voldfs/map.json."));
   }
   Directories::Options directory_options;
   directory_options.volume = identity.volume;
@@ -192,7 +195,9 @@ Explained<void> Store::Impl::open_folders() {
   if (unclean) directories->count_changed_since(record.served_until_s());
   if (auto done = check_index(moved); !done) return done;
   auto loaded = directories->load_root();
-  if (!loaded) return explain(directory->complaint("has a damaged record of its root directory: restore it."));
+  if (!loaded)
+    return explain(
+        directory->complaint("has a damaged record of its root directory. Restore the brick from a backup."));
   if (here != identity.file_system && !primary) {
     identity.file_system = here;
     const auto written = directory->set_identity(identity);
@@ -210,13 +215,13 @@ Explained<void> Store::Impl::check_index(bool moved) {
   char have[256];
   const ssize_t size = readlinkat(dot, entry.c_str(), have, sizeof have);
   auto now = handles->index_text(root);
-  if (!now) return explain(directory->complaint("cannot make file handles any more."));
+  if (!now) return explain(directory->complaint("can no longer create file handles."));
   const bool fits = size >= 0 && std::string_view(have, static_cast<size_t>(size)) == *now;
   const bool complete = !unclean || syncs_all_names(root);
   if (fits && !moved && complete) return {};
   spdlog::warn("index_rebuild path={}", options.path);
   if (auto built = directories->rebuild_index(); !built) {
-    return explain(directory->complaint("cannot rebuild its index", built.error()));
+    return explain(directory->complaint("cannot rebuild its directory index", built.error()));
   }
   return {};
 }
@@ -225,7 +230,7 @@ Explained<void> Store::Impl::start_serving() {
   auto named = NamingTxns::open(dot, record.boot());
   if (!named)
     return explain(
-        directory->complaint("cannot note whose names it has", named.error()));
+        directory->complaint("cannot open .voldfs/named", named.error()));
   naming_txns = std::move(*named);
   if (auto noted = record.note_start(); !noted) {
     if (primary || !is_full(noted.error())) return explain(directory->complaint("cannot be written", noted.error()));

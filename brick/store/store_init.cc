@@ -73,9 +73,9 @@ wire::DirRecord root_record(const MapDocument& map, uint16_t ordinal, bool adopt
 
 std::string sentence(const std::string& path, const char* what, int error) {
   if (error == EROFS) {
-    return "The brick " + path + " is on a read-only file system: mount it writable (mount -o remount,rw).";
+    return "The brick " + path + " is on a read-only file system. Remount it read-write (mount -o remount,rw).";
   }
-  return "The brick " + path + " cannot be made: " + what + ": " + std::strerror(error) + ".";
+  return "The brick " + path + " cannot be created: " + what + ": " + std::strerror(error) + ".";
 }
 
 Result<void> write_root(int root, int dot, const StoreOptions& options, const MapDocument& map,
@@ -129,7 +129,7 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
     if (!written) return explain(sentence(options.path, file.name, written.error().code));
   }
   if (auto done = write_root(root, dot, options, map, identity); !done) {
-    return explain(sentence(options.path, "attributes of its root", done.error().code));
+    return explain(sentence(options.path, "extended attributes of its root directory", done.error().code));
   }
 
   const bool is_lost = options.is_lost || identity.generation != 0;  // a stand-in begins as a lost disk does
@@ -150,7 +150,7 @@ Explained<void> move_here(int root, int dot, const StoreOptions& options, Identi
   const Handles handles(root, no_key);
   Directories directories(root, dot, handles, {identity.volume, identity.ordinal, 16});
   if (auto done = directories.rebuild_index(); !done)
-    return explain(sentence(options.path, "its index", done.error().code));
+    return explain(sentence(options.path, "its directory index", done.error().code));
   identity.file_system = file_system_of(root);
   if (auto done = write_identity(dot, identity); !done)
     return explain(sentence(options.path, "brick.json", done.error().code));
@@ -192,7 +192,7 @@ Explained<PlaceInMap> choose_among_namesakes(const std::vector<PlaceInMap>& plac
   }
   const std::string kind = places.front().replica ? "replica" : "brick";
   return explain("The volume map " + options.map_file + " has several " + kind + "s at " + path_of(places.front()) +
-                 ": say with --" + kind + "=ID which one this is. `voldctl map show` lists their ids and hosts.");
+                 ". Select one with --" + kind + "=ID. `voldctl map show` lists their ids and hosts.");
 }
 
 }  // namespace
@@ -201,12 +201,12 @@ Explained<PlaceInMap> find_in_map(const MapDocument& map, const StoreOptions& op
   std::vector<PlaceInMap> places = places_by_id(map, options);
   if (places.empty() && !options.replica.is_none()) {
     return explain("The volume map " + options.map_file + " has no replica " + options.replica.uuid() +
-                   ": correct --replica or --map.");
+                   ". Correct --replica or --map.");
   }
   if (places.size() > 1 || (options.brick.is_none() && options.replica.is_none())) keep_places_at(options.path, places);
   if (places.empty()) {
     return explain("The volume map " + options.map_file + " has no brick at " + options.path +
-                   ": correct --path or --map, or say which one it is.");
+                   ". Correct --path or --map, or select the brick with --brick=ID or --replica=ID.");
   }
   return places.size() == 1 ? places.front() : choose_among_namesakes(places, options);
 }
@@ -234,11 +234,11 @@ Explained<void> Store::init(const StoreOptions& options) {
   RootScope scope;
   auto opened = open_underneath_protection(options.path);
   if (!opened && opened.error().code == ENOENT) {
-    return explain("The directory " + options.path + " does not exist: make it, or correct --path.");
+    return explain("The directory " + options.path + " does not exist. Create it, or correct --path.");
   }
   if (!opened) return explain(sentence(options.path, "open", opened.error().code));
   unique_fd root = std::move(*opened);
-  if (options.map_file.empty()) return explain("A brick is made from a volume map: give --map=FILE.");
+  if (options.map_file.empty()) return explain("Creating a brick requires a volume map. Specify --map=FILE.");
   const auto text = read_text_file(options.map_file, kSmallJson.size_max);
   if (!text) return explain("The volume map " + text.error());
   auto map = MapDocument::parse(*text);
@@ -257,13 +257,13 @@ Explained<void> Store::init(const StoreOptions& options) {
     const auto is_this = [&](const MapDocument::Brick& each) { return each.id == brick->id; };
     constexpr timespec kNever[2] = {};
     if (std::ranges::none_of(map->first_bricks, is_this) && futimens(root.get(), kNever) != 0)
-      return explain(sentence(options.path, "times of its root", errno));
+      return explain(sentence(options.path, "timestamps of its root directory", errno));
   }
   std::optional<MtimeGuard> times;  // of a root that is adopted; one that is a brick already may be in use
   if (!*is_brick) times.emplace(root.get());
   if (mkdirat(root.get(), ".voldfs", 0700) != 0 && errno != EEXIST) {
     if (is_full(Error::from_errno()))
-      return explain("The file system of the brick " + options.path + " is full: free some space.");
+      return explain("The file system of the brick " + options.path + " is full. Free some space.");
     return explain(sentence(options.path, ".voldfs", errno));
   }
   unique_fd dot(openat(root.get(), ".voldfs", kOpenDirectory));
@@ -281,9 +281,10 @@ Explained<void> Store::init(const StoreOptions& options) {
     return move_here(root.get(), dot.get(), options, **have);
   }
   if (*have) {
-    return explain("The directory " + options.path + " is the brick " + (*have)->brick.uuid() + " of the volume " +
-                   (*have)->volume.uuid() +
-                   " already: choose another one, or empty it, .voldfs included, if nobody wants its files.");
+    return explain(
+        "The directory " + options.path + " is already the brick " + (*have)->brick.uuid() + " of the volume " +
+        (*have)->volume.uuid() +
+        ". Choose another directory. If its files are no longer needed, you can instead empty it, including .voldfs.");
   }
   return write_all(root.get(), dot.get(), options, *map,
                    {map->volume, brick->id, brick->ordinal, file_system_of(root.get()), brick->generation});

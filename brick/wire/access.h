@@ -21,8 +21,10 @@ inline constexpr int kTlsRequired = 1021;     // and one end does not have it
 
 // Why a connection to a brick has failed, as a part of a sentence.
 inline std::string connect_error_text(Error error) {
-  if (error.code == kAddressRefused) return "the volume's option auth.allow or auth.reject refuses this host's address";
-  if (error.code == kTlsRequired) return "transport.encryption is required, and the brick is too old for it";
+  if (error.code == kAddressRefused)
+    return "the volume option auth.allow or auth.reject denies access from this host's address";
+  if (error.code == kTlsRequired)
+    return "transport.encryption is required, but the brick runs an older release that does not support it";
   if (error.code == kNotPrimary) return "its replica set has no primary";
   return error.is_errno() ? std::generic_category().message(error.code) : "refused";
 }

@@ -98,9 +98,9 @@ Result<bool> depart(TaskRun& run, Progress::Waiting& waiting) {
     return pass_on_times(run, is_needed);
   });
   if (!done) return fail(done.error());
-  if (is_needed) waiting.add({}, "The brick is still the home of a directory.");
+  if (is_needed) waiting.add({}, "The brick still has the authoritative record (home) of a directory.");
   if (!are_all_flipped)
-    waiting.add({}, "A directory has an older layout. If that lasts, stop the removal and start it again.");
+    waiting.add({}, "A directory still has an older layout. If this persists, stop the removal and start it again.");
   return !is_needed && are_all_flipped;
 }
 

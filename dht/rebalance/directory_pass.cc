@@ -44,9 +44,10 @@ class DirectoryWalk {
     if (work_ == DirectoryWork::kHandover && !is_flipped)
       return ++pass_.left, Result<void>();  // noted by the other pass
     if (copy.dir.epoch == 0)
-      return postpone(id, "It is still being adopted, or a file of its name on another brick hides it."),
+      return postpone(id, "It is still being adopted, or is hidden by a file with the same name on another brick."),
              Result<void>();
-    if (run_.map->layout(copy.dir.epoch) == nullptr) return postpone(id, "The map lacks its layout."), Result<void>();
+    if (run_.map->layout(copy.dir.epoch) == nullptr)
+      return postpone(id, "Its layout is missing from the volume map."), Result<void>();
     if (copy.dir.state != wire::DirState::kLive) {  // its remover may have died
       Patience patience;
       if (!run_.ns.directories.revive(*dir, run_.own, patience, run_.caller))
@@ -103,8 +104,8 @@ class DirectoryWalk {
     switch (error.code) {
       case ETXTBSY: return "A process has not finished listing it.";
       case ENOENT: return "It is being removed.";
-      case EUCLEAN: return "Its copies disagree about its layout. Run voldcheck.";
-      case ENOLINK: return "No name leads to it. Run voldcheck.";
+      case EUCLEAN: return "Its copies on the bricks have different layouts. Run voldcheck.";
+      case ENOLINK: return "It has no name in the volume. Run voldcheck.";
       case EBUSY: return "It is being changed, or its parent still has an older layout.";
       default: return run_.explain(error);
     }

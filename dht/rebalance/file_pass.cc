@@ -202,19 +202,24 @@ void FilePass::note_failure(const MovingFile& file, const Error& error) {
   const bool must_move = run_.is_leaving(run_.own);
   switch (error.code) {
     case ETXTBSY:
-      return postpone(file, "A process on the brick's host has it open or mapped. It moves after the last close.");
+      return postpone(
+          file, "A process on the brick's server has it open or memory-mapped. It will be moved after it is closed.");
     case EBUSY:
-    case EHOSTDOWN: return postpone(file, "It or one of its names is being changed, or a silent mount has it open.");
-    case ENOLINK: return must_move ? postpone(file, "No name leads to it. If that lasts, run voldcheck.") : void();
+    case EHOSTDOWN:
+      return postpone(file,
+                      "It or one of its names is being changed, or it is open on a client that does not respond.");
+    case ENOLINK:
+      return must_move ? postpone(file, "It has no name in the volume. If this persists, run voldcheck.") : void();
     case ENOSPC:
-    case EDQUOT: return must_move ? postpone(file, "No other brick has room for it.") : void(++run_.progress.skipped);
+    case EDQUOT:
+      return must_move ? postpone(file, "No other brick has enough free space for it.") : void(++run_.progress.skipped);
     case TaskRun::kNoRoomForRecords:
       for (const MovingFile::Name& name : file.names) look_again(name.dir->id());
       return waiting_.add({}, run_.explain(error));
     default: break;
   }
   std::string reason = error.code == EBADMSG
-                           ? "Its copy differs from it. Check the disks of both bricks."
+                           ? "The new copy differs from the original. Check the disks of both bricks."
                            : fmt::format("It cannot be moved: {}.", std::generic_category().message(error.code));
   if (must_move) return postpone(file, std::move(reason));
   run_.note(run_.progress.failed, file.names.front().dir->id(), file.names.front().name, std::move(reason));
@@ -233,7 +238,7 @@ Result<void> FilePass::finish() {
     }
   }
   has_found_any_ |= links_.ceiling().has_value();
-  if (unflipped_ != 0) waiting_.add({}, fmt::format("Directories that wait for their new layout: {}.", unflipped_));
+  if (unflipped_ != 0) waiting_.add({}, fmt::format("Directories waiting for their new layout: {}.", unflipped_));
   return {};
 }
 

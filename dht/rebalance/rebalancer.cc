@@ -76,7 +76,7 @@ Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
   TaskRun& run = *run_;
   const bool is_leaving = run.is_leaving(run.own);
   if (volume_.topology.is_unclean(run.own)) {  // directories may still come back
-    waiting.add({}, "The brick is being scrubbed.");
+    waiting.add({}, "A name check (scrub) is running on the brick.");
     return false;
   }
   // Before this pass, which then meets all that can ever come to the brick.
@@ -100,7 +100,7 @@ Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
   if (!handovers) return fail(handovers.error());
   has_progressed_ |= handovers->done != 0;
   if (handovers->unflipped != 0) run.progress.layouts_done = false;  // adoption has brought them
-  if (!*is_closed) waiting.add({}, "Other bricks still have directories to change, or do not answer.");
+  if (!*is_closed) waiting.add({}, "Other bricks still have directories to change, or do not respond.");
   if (!run.progress.layouts_done || !*are_files_done || handovers->left != 0 || !*is_closed) return false;
   return is_leaving ? depart(run, waiting) : true;
 }
@@ -119,7 +119,7 @@ Rebalancer::Next Rebalancer::pass() {
     spdlog::debug("mover_waits brick={} error={}", coordinator_.culprit(), ready.error().code);
     if (!begin_run()) return Next::kSoon;
     run_->progress.waiting = {};
-    run_->progress.waiting.add({}, "A batch cannot be completed. " + run_->explain(ready.error()));
+    run_->progress.waiting.add({}, "The current batch of changes cannot be completed. " + run_->explain(ready.error()));
     if (run_->progress.state == Progress::State::kInProgress)
       static_cast<void>(run_->report(TaskRun::Store::kNo));  // or by the next pass
     return Next::kSoon;

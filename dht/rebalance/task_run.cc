@@ -123,27 +123,28 @@ std::string TaskRun::explain(const Error& error) const {
   const std::string brick = entry != nullptr ? fmt::format("Brick {}:{}", entry->node, entry->path) : "A brick";
   switch (error.code) {
     case EHOSTDOWN:
-    case ENOTCONN: return brick + " does not answer.";
+    case ENOTCONN: return brick + " does not respond.";
     case EAGAIN:
-      return brick + (ns.topology.is_unclean(coordinator.culprit()) ? " is being scrubbed."
-                                                                    : " still serves a mount of an older release.");
+      return brick + (ns.topology.is_unclean(coordinator.culprit())
+                          ? " is running a name check (scrub)."
+                          : " still has a client that runs an older release.");
     case ENOSYS: return brick + " runs an older release. Update it.";
     case ESTALE:
     case ECONNRESET:
     case wire::kGrace:
-    case wire::kUnsettled: return brick + " has restarted or has another map.";
+    case wire::kUnsettled: return brick + " has restarted or has a different version of the volume map.";
     case EBUSY:
     case wire::kHeld: return brick + " is busy with the same files.";
     case ENOSPC:
     case EDQUOT: return brick + " is full.";
     case kNoRoomForRecords:
       return brick +
-             " has too little space or too few inodes left for what snapshots keep of moved files and "
-             "directories. Delete snapshots, or enlarge its file system.";
+             " does not have enough free space or inodes for the snapshot records of moved files and directories. "
+             "Delete snapshots, or enlarge its file system.";
     default: break;
   }
-  if (!error.is_errno()) return fmt::format("{} has answered with status {}.", brick, error.code);
-  return fmt::format("{} has reported an error: {}.", brick, std::generic_category().message(error.code));
+  if (!error.is_errno()) return fmt::format("{} returned status {}.", brick, error.code);
+  return fmt::format("{} reported an error: {}.", brick, std::generic_category().message(error.code));
 }
 
 }  // namespace voldfs::dht

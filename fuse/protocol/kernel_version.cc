@@ -29,15 +29,15 @@ std::optional<KernelVersion> parse_kernel_release(std::string_view release) {
 Explained<void> check_kernel_release(std::string_view release) {
   const auto version = parse_kernel_release(release);
   if (version && *version >= kOldestKernel) return {};
-  return explain("a mount needs Linux " + std::to_string(kOldestKernel.first) + "." +
-                 std::to_string(kOldestKernel.second) + " or later, and this kernel is \"" + std::string(release) +
+  return explain("a mount requires Linux " + std::to_string(kOldestKernel.first) + "." +
+                 std::to_string(kOldestKernel.second) + " or later, but this kernel is \"" + std::string(release) +
                  "\". Boot a newer kernel, or mount the volume on another host.");
 }
 
 Explained<void> check_running_kernel() {
   utsname host{};
   if (::uname(&host) != 0)
-    return explain("cannot tell the kernel's version: " + std::generic_category().message(errno));
+    return explain("cannot determine the kernel version: " + std::generic_category().message(errno));
   return check_kernel_release(host.release);
 }
 

@@ -21,14 +21,17 @@
 
 // voldcsi: the CSI driver (docs/design/csi.md). It may be killed at any time, and so needs no orderly end.
 
-DEFINE_string(endpoint, "", "Socket for CSI calls, as unix:///PATH. Empty: the variable CSI_ENDPOINT");
+DEFINE_string(endpoint, "",
+              "Socket for CSI calls, as unix:///PATH. If empty, CSI_ENDPOINT from the environment is used");
 DEFINE_string(services, "controller,node", "CSI services besides Identity: controller, node, or controller,node");
-DEFINE_string(node_id, "", "Name of this node. Empty: the host name");
+DEFINE_string(node_id, "", "Name of this node. If empty, the host name is used");
 DEFINE_string(state_dir, "/var/lib/kubelet/plugins/voldfs", "Directory for the mounts' secrets, maps and logs");
-DEFINE_string(registration, "", "Path of the registration socket in kubelet's plugins_registry. Empty: none");
+DEFINE_string(registration, "",
+              "Path of the registration socket in kubelet's plugins_registry. If empty, the plugin does not register");
 DEFINE_string(cgroup, "/sys/fs/cgroup/voldfs",
-              "The cgroup v2 for the mounts' daemons. Empty: they stay in the plugin's, and end with its pod");
-DEFINE_string(voldfs, "", "Program that mounts. Empty: voldfs in the directory of this program");
+              "The cgroup v2 for the mounts' daemons. If empty, they stay in the plugin's cgroup and are terminated "
+              "with its pod");
+DEFINE_string(voldfs, "", "Path of the mount program. If empty, voldfs in the directory of this program is used");
 
 DEFINE_validator(services, [](const char*, const std::string& value) {
   return value == "controller" || value == "node" || value == "controller,node" || value == "node,controller";
@@ -58,7 +61,7 @@ std::string socket_path(const std::string& flag, const std::string& given) {
   const size_t scheme = given.starts_with("unix://") ? 7 : given.starts_with("unix:") ? 5 : 0;
   std::string path = given.substr(scheme);
   if (!path.starts_with('/') || path.ends_with('/') || path.size() >= sizeof sockaddr_un::sun_path)
-    exit_for_wrong_flags(fmt::format("--{} needs the absolute path of a socket, of up to 107 bytes, not {}.", flag,
+    exit_for_wrong_flags(fmt::format("--{} must be an absolute socket path of at most 107 bytes, not {}.", flag,
                                      quote_for_message(given)));
   return path;
 }
@@ -98,7 +101,7 @@ Explained<std::unique_ptr<grpc::Server>> listen_at(const std::string& path,
   builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kCallsMax));
   for (grpc::Service* service : services) builder.RegisterService(service);
   if (auto server = builder.BuildAndStart()) return server;
-  return explain("Cannot listen at " + path + ".");
+  return explain("Cannot listen on " + path + ".");
 }
 
 // Calls that still run are cut, and their callers repeat them.
@@ -136,7 +139,7 @@ T or_exit(Explained<T> result) {
   [[maybe_unused]] const auto server = or_exit(listen_at(endpoint, services));
   // The pod's restart shows the failure, and makes kubelet try again.
   RegistrationService registration(endpoint,
-                                   [](const std::string& why) { exit_now("kubelet refuses the plugin: " + why); });
+                                   [](const std::string& why) { exit_now("kubelet rejected the plugin: " + why); });
   const auto registrar = registry.empty() ? nullptr : or_exit(listen_at(registry, {&registration}));
   spdlog::info("serving version={} services={} endpoint={}", VOLDFS_VERSION, FLAGS_services, endpoint);
 
@@ -157,7 +160,7 @@ T or_exit(Explained<T> result) {
       socket_path("endpoint", FLAGS_endpoint.empty() && variable != nullptr ? variable : FLAGS_endpoint);
   const std::string registry = FLAGS_registration.empty() ? "" : socket_path("registration", FLAGS_registration);
   if (!registry.empty() && FLAGS_services == "controller")
-    exit_for_wrong_flags("--registration needs the node service.");
+    exit_for_wrong_flags("--registration requires the node service.");
   spdlog::set_default_logger(spdlog::create<DriverLog>("voldcsi"));
   ::umask(077);  // the sockets and all state are this user's alone
   std::signal(SIGPIPE, SIG_IGN);

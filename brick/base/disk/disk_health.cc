@@ -55,7 +55,7 @@ DiskHealth parse_disk_health(std::string_view text) {
 std::string disk_fault(DiskHealth health) {
   if (health == DiskHealth::kOk) return "";
   return health == DiskHealth::kReadOnly ? "its file system is read-only"
-                                         : "its file system is shut down, or answers with I/O errors";
+                                         : "its file system has shut down or returns I/O errors";
 }
 
 }  // namespace voldfs

@@ -43,10 +43,11 @@ DiskHealth parse_disk_health(std::string_view text);
 std::string disk_fault(DiskHealth health);
 // What the administrator should do about a fault.
 inline constexpr const char* kDiskFaultRemedy =
-    "Look at the kernel's log (dmesg). Stop the brick, unmount its disk, repair it (fsck, xfs_repair), and mount it "
-    "writable.";
+    "Check the kernel log (dmesg). Stop the brick, unmount its file system, repair it (fsck, xfs_repair), and mount it "
+    "read-write.";
 inline constexpr const char* kErasedRemedy =
-    "Another program has removed or replaced files in its .voldfs. Stop it with `voldctl volume reset-brick ... start`, "
-    "move what is left of its directory aside, and have it healed with `reset-brick ... commit force`.";
+    "Another program has removed or replaced files in the brick's .voldfs directory. Stop the brick with `voldctl "
+    "volume reset-brick ... start`, move what is left of its directory aside, and then rebuild it from the other "
+    "replicas with `reset-brick ... commit force`.";
 
 }  // namespace voldfs

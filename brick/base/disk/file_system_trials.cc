@@ -76,20 +76,20 @@ Result<void> try_any_bytes(int dir, int /*file*/) { return call_result(::mknodat
 
 Result<void> try_flock(int /*dir*/, int file) { return call_result(::flock(file, LOCK_EX | LOCK_NB)); }
 
-constexpr const char* kUseNewerZfs = "use ext4, xfs or btrfs; ZFS has it since OpenZFS 2.2";
+constexpr const char* kUseNewerZfs = "use ext4, xfs or btrfs; ZFS requires OpenZFS 2.2 or later";
 constexpr std::array<FileSystemRequirement, 11> kRequirements{{
-    {try_xattrs, "keeps no extended attributes trusted.*", "use ext4, xfs or btrfs, and run as root", true},
-    {try_making_handles, "has no file handles", kUseAnotherFileSystem, true},
-    {try_records, "keeps no extended attribute of 512 bytes on a directory", kUseAnotherFileSystem, false},
-    {try_symlinks, "has no symbolic links with extended attributes", kUseAnotherFileSystem, false},
-    {try_hard_links, "has no hard links", kUseAnotherFileSystem, false},
+    {try_xattrs, "does not support trusted.* extended attributes", "use ext4, xfs or btrfs, and run as root", true},
+    {try_making_handles, "does not support file handles", kUseAnotherFileSystem, true},
+    {try_records, "cannot store a 512-byte extended attribute on a directory", kUseAnotherFileSystem, false},
+    {try_symlinks, "does not support symbolic links with extended attributes", kUseAnotherFileSystem, false},
+    {try_hard_links, "does not support hard links", kUseAnotherFileSystem, false},
     {try_noreplace, "cannot rename with RENAME_NOREPLACE", kUseNewerZfs, false},
     {try_exchange, "cannot rename with RENAME_EXCHANGE", kUseNewerZfs, false},
-    {try_letter_case, "does not tell upper case from lower case", "use a directory without case folding", false},
-    {try_long_names, "takes no names of 255 bytes", kUseAnotherFileSystem, false},
-    {try_any_bytes, "takes only names in UTF-8",
+    {try_letter_case, "is not case-sensitive", "use a directory without case folding", false},
+    {try_long_names, "does not support file names of 255 bytes", kUseAnotherFileSystem, false},
+    {try_any_bytes, "accepts only UTF-8 file names",
      "on ZFS, create a dataset with `-o utf8only=off -o normalization=none`", false},
-    {try_flock, "has no flock(2)", kUseAnotherFileSystem, false},
+    {try_flock, "does not support flock(2)", kUseAnotherFileSystem, false},
 }};
 
 Result<void> remove_scratch(int dir, const std::string& scratch) {
@@ -135,12 +135,12 @@ std::optional<TrialFailure> try_file_system(int dir, const std::string& scratch,
 
 std::string trial_message(const std::string& path, const TrialFailure& failure) {
   if (failure.error.code == EROFS)
-    return "The brick " + path + " is on a read-only file system: mount it writable (mount -o remount,rw).";
+    return "The brick " + path + " is on a read-only file system. Remount it read-write (mount -o remount,rw).";
   const std::string subject = "The file system of the brick " + path;
   if (failure.error.code == ENOSPC || failure.error.code == EDQUOT)
-    return subject + " is full: free some space, or put the brick elsewhere.";
+    return subject + " is full. Free some space, or put the brick elsewhere.";
   const std::string reason = std::generic_category().message(failure.error.code);
-  if (!failure.requirement) return subject + " takes no new file (" + reason + ").";
+  if (!failure.requirement) return subject + " does not allow files to be created (" + reason + ").";
   return subject + ' ' + failure.requirement->lack + " (" + reason + "): " + failure.requirement->remedy + '.';
 }
 
@@ -150,7 +150,7 @@ Explained<void> check_open_by_handle(const std::string& path) {
   const unique_fd opened(::open_by_handle_at(-1, &none, O_RDONLY | O_CLOEXEC));
   const int error = errno;
   if (opened || (error != EPERM && error != EACCES && error != ENOSYS)) return {};
-  return explain("The brick " + path + " needs the system call open_by_handle_at, which is refused here (" +
+  return explain("The brick " + path + " requires the open_by_handle_at system call, which is not permitted here (" +
                  std::generic_category().message(error) +
                  "). LXC forbids it by default, and other containers need CAP_DAC_READ_SEARCH. Run the brick as root "
                  "on the host or in a virtual machine.");

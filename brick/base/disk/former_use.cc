@@ -51,22 +51,24 @@ bool is_glusterfs_brick(const std::string& directory) {
 std::string former_use(const std::string& directory, const std::string& mark) {
   if (!holds_files(directory)) return "";
   if (is_glusterfs_brick(directory)) {
-    return "it is a brick of GlusterFS. When its volume is stopped for good: voldctl brick clean-glusterfs " +
+    return "it is a GlusterFS brick. After you have permanently stopped its GlusterFS volume, run: voldctl brick "
+           "clean-glusterfs " +
            directory + ".";
   }
   if (!may_see_trusted())
-    return "it holds files, and whose they are cannot be read without CAP_SYS_ADMIN, which root has unless a unit of "
-           "systemd takes it away (CapabilityBoundingSet=).";
+    return "it contains files, and checking whether they belong to another volume requires CAP_SYS_ADMIN. Root has "
+           "this capability unless a systemd unit removes it (CapabilityBoundingSet=).";
   if (!has_attribute(directory, store::kXattrId)) {
     if (errno == ENODATA || errno == EOPNOTSUPP) return "";
-    return "it holds files, and whose they are cannot be read: " + std::generic_category().message(errno) + ".";
+    return "it contains files, and the check whether they belong to another volume failed: " +
+           std::generic_category().message(errno) + ".";
   }
   std::array<char, 33> value{};  // one more than it has
   const ssize_t size = ::getxattr(directory.c_str(), store::kXattrBrick, value.data(), value.size());
   if (!mark.empty() && size >= 0 && mark == std::string_view(value.data(), static_cast<size_t>(size))) return "";
-  return "it holds files of another volume, most of which a new one would not show, and no .voldfs that tells which. Copy them "
-         "to a new directory without their attributes (rsync -aH), and leave out the empty ones of mode ---------T, "
-         "which are links between bricks.";
+  return "it contains files of another volume, but no .voldfs directory that identifies the volume. A new volume would "
+         "not show most of these files. Copy them to a new directory without their extended attributes (rsync -aH). "
+         "Skip the empty files with mode ---------T, which are links between bricks.";
 }
 
 }  // namespace voldfs

@@ -167,8 +167,10 @@ void WriteProtection::set(bool is_wanted) {
 WriteProtection::State WriteProtection::state() const {
   if (is_write_protected(path_)) return {.is_on = true};
   const MutexLock lock(mutex_);
-  if (mount_) return {.obstacle = "somebody has unmounted it"};
-  return {.obstacle = failure_ ? "the mount has failed: " + std::generic_category().message(failure_->code) : ""};
+  if (mount_) return {.obstacle = "its protective read-only mount was unmounted"};
+  return {.obstacle = failure_
+                          ? "the protective read-only mount failed: " + std::generic_category().message(failure_->code)
+                          : ""};
 }
 
 }  // namespace voldfs

@@ -24,9 +24,10 @@ Result<void> try_zfs_attributes_in_log(int dir, int file);
 
 // Without these, a power cut can leave a synced file without its id.
 inline constexpr std::array<FileSystemRequirement, 2> kZfsRequirements{{
-    {try_zfs_attributes_in_inode, "keeps extended attributes in hidden files, which a power cut can leave empty",
+    {try_zfs_attributes_in_inode,
+     "stores extended attributes in hidden files, which can be empty after a power failure",
      "run `zfs set xattr=sa DATASET`", false},
-    {try_zfs_attributes_in_log, "does not write extended attributes to the disk at an fsync",
+    {try_zfs_attributes_in_log, "does not write extended attributes to disk on fsync",
      "run `zfs set sync=standard DATASET` and `zpool set feature@zilsaxattr=enabled POOL`", false},
 }};
 

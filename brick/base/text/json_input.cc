@@ -32,7 +32,7 @@ class JsonMeasure {
       if (at_ - start > kJsonTokenSizeMax)
         return "has a value of more than " + size_limit_text(kJsonTokenSizeMax) + on_line(start);
       if (blanks_ > kJsonBlankRunMax)
-        return "has more than " + size_limit_text(kJsonBlankRunMax) + " of white space in one place";
+        return "has more than " + size_limit_text(kJsonBlankRunMax) + " of consecutive white space";
     }
     return "";
   }
@@ -84,7 +84,7 @@ class JsonMeasure {
 std::string json_syntax_cause(std::string_view text, size_t offset) {
   if (text.find_first_not_of(" \t\r\n") == std::string_view::npos) return "it is empty";
   const std::string line = "line " + std::to_string(line_number_at(text, offset));
-  if (offset >= text.size()) return "it is cut off on " + line;
+  if (offset >= text.size()) return "it ends unexpectedly on " + line;
   const size_t newline = offset == 0 ? std::string_view::npos : text.rfind('\n', offset - 1);
   const size_t start = newline == std::string_view::npos ? 0 : newline + 1;
   if (!is_utf8(text.substr(start, text.find('\n', offset) - start))) return line + " is not UTF-8";
@@ -102,7 +102,7 @@ std::string text_between(std::string_view text, std::string_view before, std::st
 // The library tells the field or the types only in its message. Its documentation lists the ids.
 std::string json_exception_cause(const nlohmann::json::exception& error) {
   constexpr int kWrongType = 302, kNotUtf8 = 316, kMissingKey = 403;
-  if (error.id == kNotUtf8) return "a text is not UTF-8";
+  if (error.id == kNotUtf8) return "a string is not valid UTF-8";
   const std::string key = text_between(error.what(), "key '", "' not found");
   if (error.id == kMissingKey && !key.empty()) return "the field " + quote_for_message(key) + " is missing";
   const std::string wanted = text_between(error.what(), "type must be ", ",");

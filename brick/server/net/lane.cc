@@ -33,7 +33,7 @@ bool is_authorized(const AccessControl& access, const ConnectionInfo& sender, co
                                         {reinterpret_cast<const char*>(request.data.data()), request.data.size()});
   if (request.op() == wire::Op::kMover) return access.policy()->may_move(sender);
   if (request.op() != wire::Op::kSnapshotControl || access.policy()->is_server(sender)) return true;
-  refusal.name2 = "Only a server may take, delete or restore snapshots. Run voldctl on a node of the cluster.";
+  refusal.name2 = "Only a server may take, delete or restore snapshots. Run voldctl on a server of the cluster.";
   refusal.header.name2_size = static_cast<uint16_t>(refusal.name2.size());
   return false;
 }

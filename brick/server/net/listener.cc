@@ -107,23 +107,26 @@ Listener::Listener() : wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
 Explained<void> Listener::listen_tcp(const std::string& address, uint16_t port, bool map_port) {
   const std::string where = endpoint_text(address, port);
   const AddressPtr resolved = resolve(address, port);
-  if (!resolved) return explain(where + " is no address: give an IPv4 or IPv6 literal and a port, as 192.0.2.1:24200.");
+  if (!resolved)
+    return explain(
+        where + " is not a valid address. Specify a numeric IPv4 or IPv6 address and a port, as in 192.0.2.1:24200.");
   unique_fd fd(::socket(resolved->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (!fd) return explain("No socket for " + where + ": " + error_text(errno) + ".");
+  if (!fd) return explain("Cannot create a socket for " + where + ": " + error_text(errno) + ".");
   set(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1);
   if (map_port) set(fd.get(), SOL_SOCKET, SO_REUSEPORT, 1);
   if (::bind(fd.get(), resolved->ai_addr, resolved->ai_addrlen) != 0 || ::listen(fd.get(), kListenBacklog) != 0) {
     const int error = errno;
     std::string hint = "Check --listen against the volume map.";
-    if (error == EADDRINUSE) hint = "Another process uses it (`ss -ltnp` names it); stop it, or give another port.";
-    if (error == EADDRNOTAVAIL) hint = "This host does not have that address; give one of its own.";
+    if (error == EADDRINUSE)
+      hint = "Another process is using the port (see `ss -ltnp`). Stop that process, or specify another port.";
+    if (error == EADDRNOTAVAIL) hint = "This server does not have that address. Specify one of its own addresses.";
     return explain("Cannot listen on " + where + ": " + error_text(error) + ". " + hint);
   }
   if (!map_port) {
     sockaddr_storage own{};
     socklen_t size = sizeof own;
     if (::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&own), &size) != 0)
-      return explain("Cannot tell the port of " + where + ": " + error_text(errno) + ".");
+      return explain("Cannot determine the port of " + where + ": " + error_text(errno) + ".");
     port_ = ntohs(own.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(own).sin6_port
                                             : reinterpret_cast<sockaddr_in&>(own).sin_port);
   }
@@ -135,16 +138,18 @@ Explained<void> Listener::listen_unix(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return explain("The socket path " + path + " is too long: at most " + std::to_string(sizeof address.sun_path - 1) +
-                   " bytes; give a shorter --unix.");
+    return explain("The socket path " + path + " is too long. The maximum is " +
+                   std::to_string(sizeof address.sun_path - 1) + " bytes. Specify a shorter path with --unix.");
   }
   std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
   unique_fd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (!fd) return explain("No socket for " + path + ": " + error_text(errno) + ".");
+  if (!fd) return explain("Cannot create a socket for " + path + ": " + error_text(errno) + ".");
   struct stat stat;
   if (::lstat(path.c_str(), &stat) == 0) {
-    if (!S_ISSOCK(stat.st_mode)) return explain(path + " exists and is no socket: remove it, or give another --unix.");
-    if (is_served(address)) return explain("Another process serves " + path + ": stop it, or give another --unix.");
+    if (!S_ISSOCK(stat.st_mode))
+      return explain(path + " exists and is not a socket. Remove it, or specify another path with --unix.");
+    if (is_served(address))
+      return explain("Another process is listening on " + path + ". Stop it, or specify another path with --unix.");
     ::unlink(path.c_str());
   }
   // Below /run, which is empty after a boot, where no package has seen to it.

@@ -23,7 +23,7 @@ Result<void> undelete_file(Call& call, const wire::SnapshotControlBody& body) {
 Result<void> reply_with_writers(Call& call) {
   const std::vector<Id> files = call.store.open_files().open_for_writing();
   if (files.size() > wire::kDataMax / sizeof(Id))
-    return refuse_step(call, EBUSY, "Too many files are open for writing. Stop the writers.");
+    return refuse_step(call, EBUSY, "Too many files are open for writing. Stop the programs that write to them.");
   wire::append_bytes(call.reply.data, std::as_bytes(std::span(files)));
   return {};
 }

@@ -189,10 +189,11 @@ Result<std::vector<std::string>> list_leftovers(const Store& store) {
     const char* after;
     bool counts_stubs;
   };
-  const Folder folders[] = {{store.txn(), "The transaction .voldfs/txn/", " has not ended.", true},
-                            {store.open_dir(), "The removed file .voldfs/open/", " is still open.", false},
-                            {store.parked(), "No name leads to .voldfs/parked/",
-                             ". Copy it elsewhere if it is needed, and remove it.", false}};
+  const Folder folders[] = {
+      {store.txn(), "The transaction .voldfs/txn/", " has not finished.", true},
+      {store.open_dir(), "The removed file .voldfs/open/", " is still open.", false},
+      {store.parked(), "The orphan .voldfs/parked/",
+       " has no name in the volume. Copy it elsewhere if you need it, and then remove it.", false}};
   std::vector<std::string> sentences;
   for (const Folder& folder : folders) {
     const auto read = each_entry(folder.fd, ".", [&](const dirent& entry) {

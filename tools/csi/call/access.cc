@@ -16,30 +16,31 @@ using AccessMode = v1::VolumeCapability::AccessMode;
 
 // Goes by the effect, so that no other spelling passes. Null: the driver leaves these options to the user.
 const char* objection_to(const fuse::MountOptions& options) {
-  if (!options.secret.empty()) return "the Secret has the volume's secret";
+  if (!options.secret.empty()) return "the volume's secret comes from the Kubernetes Secret";
   if (!options.map_cache.empty() || !options.log_file.empty() || options.log_file_mib != 0)
-    return "the driver keeps maps and logs in its own folder";
+    return "the driver stores volume maps and logs in its own directory";
   if (!options.subdirectory.empty() || !options.volume_names.empty() || !options.snapshot.empty())
-    return "the volume's id says what is mounted";
-  if ((options.mount_flags & (MS_NOSUID | MS_NODEV)) != (MS_NOSUID | MS_NODEV)) return "claims are always nosuid,nodev";
+    return "the volume id determines what is mounted";
+  if ((options.mount_flags & (MS_NOSUID | MS_NODEV)) != (MS_NOSUID | MS_NODEV))
+    return "claims are always mounted with nosuid,nodev";
   if (options.remount || options.auto_unmount || !options.allow_other || options.oom_score_adj)
-    return "the driver looks after the mount and its daemon";
+    return "the driver manages the mount and its daemon";
   return nullptr;
 }
 
 Answer<void> take_mount_options(const v1::VolumeCapability::MountVolume& mount, Access& access) {
   const auto invalid = [](const std::string& why) {
-    return refuse(Code::INVALID_ARGUMENT, "Wrong mount options: " + why + ".");
+    return refuse(Code::INVALID_ARGUMENT, "Invalid mount options: " + why + ".");
   };
   fuse::MountOptions options;
   options.mount_flags = MS_NOSUID | MS_NODEV;
   for (const std::string& list : mount.mount_flags()) {
     if (access.options.size() + list.size() > kMountFlagsSizeMax) return invalid("they are too long");
     if (std::ranges::any_of(list, [](unsigned char each) { return each < ' '; }))
-      return invalid("one has a control character");
+      return invalid("an option contains a control character");
     // Before a message can quote the value.
     if (list.find("secret=") != std::string::npos)
-      return invalid("\"secret\" is not allowed, because the Secret has the volume's secret");
+      return invalid("\"secret\" is not allowed, because the volume's secret comes from the Kubernetes Secret");
     const auto items = fuse::split_options(list);
     if (!items) return invalid(items.error());
     for (const fuse::OptionItem& item : *items) {
@@ -60,7 +61,7 @@ Answer<void> take_group(const std::string& text, Access& access) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), group);
   if (error != std::errc() || end != text.data() + text.size() || group == static_cast<gid_t>(-1))
     return refuse(Code::INVALID_ARGUMENT,
-                  "volume_mount_group " + quote_for_message(text) + " is not a group's number.");
+                  "volume_mount_group " + quote_for_message(text) + " is not a numeric group id.");
   access.group = group;
   return {};
 }
@@ -74,10 +75,10 @@ Answer<Access> Access::parse(const v1::VolumeCapability& capability, Code unsupp
   Access access;
   access.mode = capability.access_mode().mode();
   if (!AccessMode::Mode_IsValid(access.mode))
-    return refuse(unsupported, fmt::format("The access mode {} is not known.", static_cast<int>(access.mode)));
+    return refuse(unsupported, fmt::format("The access mode {} is unknown.", static_cast<int>(access.mode)));
   const v1::VolumeCapability::MountVolume& mount = capability.mount();
   if (const std::string& type = mount.fs_type(); !type.empty() && type != "voldfs" && type != "fuse.voldfs")
-    return refuse(unsupported, "The fs_type is voldfs, not " + quote_for_message(type) + ". Leave fsType out.");
+    return refuse(unsupported, "The fs_type must be voldfs, not " + quote_for_message(type) + ". Omit fsType.");
   if (auto taken = take_mount_options(mount, access); !taken) return refuse(taken.error());
   return take_group(mount.volume_mount_group(), access).map([&] { return access; });
 }
@@ -115,7 +116,7 @@ Answer<void> check_no_settings(const Fields& settings, const std::string& kind) 
   for (const auto& [key, value] : settings) {
     if (!key.starts_with("csi.storage.k8s.io/") && !key.starts_with("storage.kubernetes.io/"))
       return refuse(Code::INVALID_ARGUMENT, "There is no " + kind + " " + quote_for_message(key) +
-                                                ". The Secret names the servers and the volume.");
+                                                ". The Secret specifies the servers and the volume.");
   }
   return {};
 }

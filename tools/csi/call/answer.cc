@@ -16,7 +16,7 @@ Refusal failure(const std::string& doing, Error error) {
     case EIO:
     case ETIMEDOUT:
     case ENOTCONN:
-    case EHOSTDOWN: return {Code::UNAVAILABLE, text + " A brick may be down: see `voldctl volume status`."};
+    case EHOSTDOWN: return {Code::UNAVAILABLE, text + " A brick may be offline. See `voldctl volume status`."};
     default: return {Code::UNAVAILABLE, text};  // the caller tries again, and assumes nothing
   }
 }

@@ -29,24 +29,25 @@ Answer<ClaimId> ClaimId::parse(const std::string& text) {
   if (text.empty()) return missing_field("volume_id");
   const auto malformed = [&](const std::string& why, Code code = Code::INVALID_ARGUMENT) {
     return refuse(code, "The volume id " + quote_for_message(text) + " " + why +
-                            ". Write VOLUME/PATH, VOLUME/ for the root of a volume, or VOLUME@SNAPSHOT/PATH.");
+                            ". Use VOLUME/PATH, VOLUME/ for the root of a volume, or VOLUME@SNAPSHOT/PATH.");
   };
-  if (text.size() > kClaimIdSizeMax) return malformed("has more than " + std::to_string(kClaimIdSizeMax) + " bytes");
-  if (std::ranges::any_of(text, is_control)) return malformed("has a control character");
+  if (text.size() > kClaimIdSizeMax) return malformed("is longer than " + std::to_string(kClaimIdSizeMax) + " bytes");
+  if (std::ranges::any_of(text, is_control)) return malformed("contains a control character");
   for (const std::string& name : names_of(text))
-    if (name == "." || name == "..") return malformed("has the name " + quote_for_message(name));
+    if (name == "." || name == "..") return malformed("contains the path component " + quote_for_message(name));
   const size_t slash = text.find('/');
-  if (slash == std::string::npos) return malformed("names no directory", Code::NOT_FOUND);
+  if (slash == std::string::npos) return malformed("does not specify a directory", Code::NOT_FOUND);
   ClaimId id{text.substr(0, slash), text.substr(slash + 1)};
   if (const size_t at = id.volume.find('@'); at != std::string::npos) {
     id.snapshot = id.volume.substr(at + 1);
     id.volume.resize(at);
-    if (!check_snapshot_name(id.snapshot)) return malformed("has no valid name of a snapshot after its \"@\"");
+    if (!check_snapshot_name(id.snapshot)) return malformed("does not have a valid snapshot name after the \"@\"");
   }
   if (!is_plain_name(id.volume) || !wire::check_name(id.volume))
-    return malformed("does not begin with the id or name of a volume");
+    return malformed("does not start with the id or name of a volume");
   for (const std::string& name : names_of(id.path))
-    if (!wire::check_name(name)) return malformed(name.empty() ? "has a slash too many" : "has too long a name");
+    if (!wire::check_name(name))
+      return malformed(name.empty() ? "contains an extra slash" : "contains a path component that is too long");
   return id;
 }
 
@@ -60,8 +61,10 @@ std::optional<ClaimId> ClaimId::without_suffix() const {
 
 Answer<void> ClaimId::check_is_in(const dht::VolumeMap& map) const {
   if (volume == map.name || Id::parse(volume) == map.volume) return {};
-  return refuse(Code::NOT_FOUND, fmt::format("The id is of volume {}, but the Secret names {}, which has the id {}.",
-                                             volume, map.name, map.volume.uuid()));
+  return refuse(
+      Code::NOT_FOUND,
+      fmt::format("The volume id refers to volume {}, but the Secret specifies volume {}, which has the id {}.", volume,
+                  map.name, map.volume.uuid()));
 }
 
 std::string ClaimId::digest() const { return digest_of(text()); }
@@ -69,12 +72,13 @@ std::string ClaimId::digest() const { return digest_of(text()); }
 Answer<std::string> directory_name_for(const std::string& requested) {
   if (requested.empty()) return missing_field("name");
   if (requested.size() > kRequestedNameSizeMax)
-    return refuse(Code::INVALID_ARGUMENT, fmt::format("A name has at most {} bytes.", kRequestedNameSizeMax));
+    return refuse(Code::INVALID_ARGUMENT,
+                  fmt::format("The name must not be longer than {} bytes.", kRequestedNameSizeMax));
   const auto is_banned = [](unsigned char each) {
     return is_control(each) && each != '\t' && each != '\n' && each != '\r';
   };
   if (std::ranges::any_of(requested, is_banned))
-    return refuse(Code::INVALID_ARGUMENT, "The name has a control character.");
+    return refuse(Code::INVALID_ARGUMENT, "The name contains a control character.");
   if (requested.size() <= kDirectoryNameSizeMax && is_plain_name(requested)) return requested;
   const std::string suffix = "~" + digest_of(requested);  // no plain name has a tilde
   std::string prefix = requested.substr(0, kDirectoryNameSizeMax - suffix.size());

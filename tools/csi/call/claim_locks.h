@@ -30,7 +30,7 @@ class ClaimLocks {
   Answer<Lock> take(const std::string& claim, const Deadline& deadline) {
     MutexLock lock(mutex_);
     while (!held_.insert(claim).second) {
-      if (deadline.left_ms() == 0) return refuse(Code::ABORTED, "An earlier call on this claim is still at work.");
+      if (deadline.left_ms() == 0) return refuse(Code::ABORTED, "An earlier call on this claim is still in progress.");
       released_.wait_until(lock, deadline.at);
     }
     return Lock(*this, claim);

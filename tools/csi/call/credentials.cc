@@ -13,13 +13,14 @@ namespace voldfs::csi {
 Answer<Credentials> Credentials::parse(const Fields& secrets) {
   const auto invalid = [](const std::string& message) { return refuse(Code::INVALID_ARGUMENT, message); };
   if (secrets.empty())
-    return invalid("The call has no secrets. Name the volume's Secret in the StorageClass or the PersistentVolume.");
+    return invalid(
+        "The request contains no secrets. Specify the volume's Secret in the StorageClass or the PersistentVolume.");
   for (const std::string key : {"source", "secret"})
-    if (!secrets.contains(key)) return invalid("The Secret lacks the key \"" + key + "\".");
+    if (!secrets.contains(key)) return invalid("The Secret is missing the key \"" + key + "\".");
 
   Credentials found;
   auto secret = parse_secret_text(secrets.at("secret"), "The Secret's key \"secret\"");
-  if (!secret) return invalid(secret.error() + " `voldctl volume secret VOLUME` prints the right value.");
+  if (!secret) return invalid(secret.error() + " `voldctl volume secret VOLUME` prints the correct value.");
   found.secret = std::move(*secret);
 
   const std::string text(trim_blanks(secrets.at("source")));
@@ -27,7 +28,7 @@ Answer<Credentials> Credentials::parse(const Fields& secrets) {
   auto source = fuse::MountSource::parse(text);
   if (!source || !is_one_word || text.starts_with('-') || !is_plain_name(source->volume) ||
       !source->subdirectory.empty() || ascii_lower(text).find(secret_digits(found.secret)) != std::string::npos)
-    return invalid("The Secret's key \"source\" is not SERVER[,SERVER..]:/VOLUME.");
+    return invalid("The Secret's key \"source\" must have the form SERVER[,SERVER..]:/VOLUME.");
   found.servers = std::move(source->servers);
   found.volume = std::move(source->volume);
   found.source = text.substr(0, text.substr(0, text.find('/')).rfind(':')) + ":/" + found.volume;
@@ -36,7 +37,7 @@ Answer<Credentials> Credentials::parse(const Fields& secrets) {
   const std::string_view port = trim_blanks(secrets.at("port"));
   const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), found.port);
   if (error != std::errc() || end != port.data() + port.size() || found.port == 0)
-    return invalid("The Secret's key \"port\" is not a number from 1 to 65535.");
+    return invalid("The Secret's key \"port\" must be a number from 1 to 65535.");
   return found;
 }
 

@@ -58,7 +58,7 @@ Answer<FoundMap> search_map(const Credentials& credentials, const Deadline& dead
   while (!search->found && search->errors.size() < credentials.servers.size() && deadline.left_ms() != 0)
     search->answered.wait_until(lock, deadline.at);
   if (search->found) return *search->found;
-  const std::string causes = search->errors.empty() ? "no server answers" : joined(search->errors, " ");
+  const std::string causes = search->errors.empty() ? "no server responds" : joined(search->errors, " ");
   if (search->is_refused)
     return refuse(Code::UNAUTHENTICATED, "Check the volume's name and secret in the Secret: " + causes);
   return refuse(Code::UNAVAILABLE, "Volume " + credentials.volume + " cannot be reached: " + causes);

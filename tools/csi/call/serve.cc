@@ -22,7 +22,7 @@ grpc::Status serve(const char* call, const std::string& subject, const grpc::Ser
   try {
     done = work(deadline_of(context));
   } catch (const std::exception& error) {  // no memory, or no thread
-    done = refuse(Code::UNAVAILABLE, std::string("The driver has failed: ") + error.what() + ".");
+    done = refuse(Code::UNAVAILABLE, std::string("Internal error in the driver: ") + error.what() + ".");
   }
   if (done) return grpc::Status::OK;
   const std::string message = escape_invalid_utf8(done.error().message.substr(0, kMessageSizeMax));

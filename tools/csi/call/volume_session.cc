@@ -108,11 +108,12 @@ Answer<FoundDirectory> VolumeSession::find_in_snapshot(const ClaimId& id) {
   if (!list) return refuse(failure("list the snapshots of volume " + map->name, list.error()));
   const Snapshot* const snapshot = list->find(id.snapshot);
   if (snapshot == nullptr)
-    return refuse(Code::NOT_FOUND, fmt::format("Volume {0} has no snapshot {1}. On a server: voldctl snapshot list {0}",
-                                               map->name, id.snapshot));
+    return refuse(Code::NOT_FOUND,
+                  fmt::format("Volume {0} has no snapshot {1}. On a server, run: voldctl snapshot list {0}", map->name,
+                              id.snapshot));
   const std::string tree = "snapshot " + id.snapshot;
   if (list->is_broken(snapshot->number))
-    return refuse(Code::FAILED_PRECONDITION, "The " + tree + " is broken, and cannot be read.");
+    return refuse(Code::FAILED_PRECONDITION, "The " + tree + " is broken and cannot be read.");
   const dht::SnapshotReader reader(parts.topology, parts.rpc, *list, *snapshot);
   auto root = reader.directory(kRootId, {});
   if (!root) return refuse(failure("read " + tree, root.error()));
@@ -132,7 +133,7 @@ Answer<std::shared_ptr<const dht::VolumeMap>> VolumeSession::current_map() {
     for (const dht::SubvolumeId ordinal : topology.all_ordinals())
       if (topology.is_up(ordinal) && topology.fetch_map(ordinal)) return topology.map();
   } while (deadline().pause());
-  return refuse(failure("read the map of volume " + credentials_.volume, Error(ETIMEDOUT)));
+  return refuse(failure("read the configuration of volume " + credentials_.volume, Error(ETIMEDOUT)));
 }
 
 }  // namespace voldfs::csi

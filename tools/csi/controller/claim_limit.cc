@@ -50,11 +50,13 @@ Answer<uint64_t> ask_each_voldmgmt(VolumeSession& session, const std::string& na
       else if (refusal.empty()) refusal.assign(reinterpret_cast<const char*>(reply->data.data()), reply->data.size());
     }
   }
-  if (!refusal.empty()) return refuse(Code::UNAVAILABLE, "voldmgmt has not set the claim's limit: " + refusal);
-  return refuse(Code::UNAVAILABLE,
-                fmt::format("The claim's limit needs the management plane, and no voldmgmt answers on port {} ({}). "
-                            "Start voldmgmt on the servers. Claims that exist keep working.",
-                            daemon_map_port(session.credentials().port), joined(causes, "; ")));
+  if (!refusal.empty()) return refuse(Code::UNAVAILABLE, "voldmgmt did not set the claim's limit: " + refusal);
+  return refuse(
+      Code::UNAVAILABLE,
+      fmt::format(
+          "Cannot set the claim's limit, because voldmgmt does not respond on port {} ({}). Start voldmgmt on the "
+          "servers. Existing claims keep working.",
+          daemon_map_port(session.credentials().port), joined(causes, "; ")));
 }
 
 Answer<void> await_bricks(VolumeSession& session, uint64_t version, std::optional<uint32_t> counted) {

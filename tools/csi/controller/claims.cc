@@ -16,16 +16,18 @@ constexpr uint32_t kClaimMode = 0777, kClaimsDirectoryMode = 0700, kAncestorMode
 Answer<std::string> claims_directory(const dht::VolumeMap& map) {
   const std::string path = kClaimsDirectoryOption.in(map.options);
   if (path.size() > 1 && path.starts_with('/')) return path.substr(1);
-  return refuse(Code::FAILED_PRECONDITION,
-                fmt::format("Volume {0} takes no claims. On a server: voldctl volume set {0} {1} /claims", map.name,
-                            kClaimsDirectoryOption.key));
+  return refuse(
+      Code::FAILED_PRECONDITION,
+      fmt::format("Volume {0} is not configured for claims. On a server, run: voldctl volume set {0} {1} /claims",
+                  map.name, kClaimsDirectoryOption.key));
 }
 
 Answer<void> check_quotas_are_on(const dht::VolumeMap& map) {
   if (map.quotas.enabled) return {};
   return refuse(
       Code::FAILED_PRECONDITION,
-      fmt::format("Claims need quotas, which are off. On a server: voldctl volume quota {} enable", map.name));
+      fmt::format("Claims require quotas, which are disabled. On a server, run: voldctl volume quota {} enable",
+                  map.name));
 }
 
 // Its name in the claims' directory. The driver changes no other directory.
@@ -34,10 +36,11 @@ Answer<std::string> name_of_claim(const dht::VolumeMap& map, const ClaimId& id) 
   if (!directory) return refuse(directory.error());
   if (id.path.starts_with(*directory + "/") && id.path.rfind('/') == directory->size())
     return id.path.substr(directory->size() + 1);
-  return refuse(Code::INVALID_ARGUMENT,
-                fmt::format("{} is not a claim: it does not lie directly in /{}, the {} of volume {}. Change or remove "
-                            "it by hand.",
-                            quote_for_message("/" + id.path), *directory, kClaimsDirectoryOption.key, map.name));
+  return refuse(
+      Code::INVALID_ARGUMENT,
+      fmt::format(
+          "{} is not a claim: it is not located directly in /{}, the {} of volume {}. Change or remove it manually.",
+          quote_for_message("/" + id.path), *directory, kClaimsDirectoryOption.key, map.name));
 }
 
 Answer<dht::NodePtr> ensure_directory(dht::Volume& volume, const dht::NodePtr& parent, const std::string& name,
@@ -46,7 +49,7 @@ Answer<dht::NodePtr> ensure_directory(dht::Volume& volume, const dht::NodePtr& p
   if (!entry && entry.error().code == ENOENT) entry = volume.mkdir(parent, name, mode, {});
   if (!entry && entry.error().code == EEXIST) entry = volume.lookup(parent, name, {});
   if (entry && !entry->node->is_directory()) entry = fail(ENOTDIR);
-  if (!entry) return refuse(failure("make the directory " + quote_for_message(name), entry.error()));
+  if (!entry) return refuse(failure("create the directory " + quote_for_message(name), entry.error()));
   return entry->node;
 }
 
@@ -69,7 +72,7 @@ Answer<dht::NodePtr> make_claim_directory(dht::Volume& volume, const std::string
 Answer<void> check_room_for_quota(VolumeSession& session, const ClaimId& id) {
   if (session.volume().map()->quotas.limits.size() < kQuotasMax || session.find(id)) return {};
   return refuse(Code::RESOURCE_EXHAUSTED,
-                fmt::format("A volume has at most {} quotas. Delete claims, or use another volume.", kQuotasMax));
+                fmt::format("A volume can have at most {} quotas. Delete claims, or use another volume.", kQuotasMax));
 }
 
 }  // namespace
@@ -77,9 +80,9 @@ Answer<void> check_room_for_quota(VolumeSession& session, const ClaimId& id) {
 Answer<Capacity> Capacity::parse(int64_t required, int64_t limit) {
   if (required < 0 || limit < 0) return refuse(Code::INVALID_ARGUMENT, "A size in capacity_range is negative.");
   if (limit != 0 && limit < required)
-    return refuse(Code::INVALID_ARGUMENT, "In capacity_range, limit_bytes is below required_bytes.");
+    return refuse(Code::INVALID_ARGUMENT, "In capacity_range, limit_bytes is less than required_bytes.");
   if (static_cast<uint64_t>(required) > kQuotaLimitMax)
-    return refuse(Code::OUT_OF_RANGE, fmt::format("A claim has at most {} bytes.", kQuotaLimitMax));
+    return refuse(Code::OUT_OF_RANGE, fmt::format("A claim cannot be larger than {} bytes.", kQuotaLimitMax));
   return Capacity{static_cast<uint64_t>(required), limit == 0 ? UINT64_MAX : static_cast<uint64_t>(limit)};
 }
 
@@ -102,7 +105,8 @@ Answer<Claim> Claims::create(VolumeSession& session, const std::string& name, co
   const auto quota = known != nullptr ? *known : set_limit(session, name, (*directory)->id(), wanted);
   if (!quota) return refuse(quota.error());
   if (!capacity.admits(quota->bytes.hard))
-    return refuse(Code::ALREADY_EXISTS, fmt::format("This claim exists, with {} bytes.", quota->bytes.hard));
+    return refuse(Code::ALREADY_EXISTS,
+                  fmt::format("This claim already exists with a size of {} bytes.", quota->bytes.hard));
   if (auto counted = await_count(session, session.volume().map()->version, quota->number); !counted)
     return refuse(counted.error());
   spdlog::info("claim_made claim={} bytes={}", id.text(), quota->bytes.hard);
@@ -150,7 +154,7 @@ Answer<void> Claims::remove(VolumeSession& session, const ClaimId& id) {
     if (auto removed = remove_tree(session, *parent, *name, *directory); !removed) return removed;
   }
   if (auto synced = session.volume().fsync_directory(*parent, {}); !synced)
-    return refuse(failure("sync the claims' directory", synced.error()));
+    return refuse(failure("sync the directory that contains the claims", synced.error()));
   spdlog::info("claim_deleted claim={}", quote_for_message(id.text()));
   return {};
 }
@@ -168,7 +172,7 @@ Answer<Quota> Claims::set_limit(VolumeSession& session, const std::string& name,
   if (!map) return refuse(map.error());
   const Quota* const quota = find_limit(**map, directory);
   if (quota == nullptr || quota->bytes.hard < bytes)
-    return refuse(Code::ABORTED, "Somebody else has changed the claim or its limit meanwhile.");
+    return refuse(Code::ABORTED, "The claim or its limit was changed while this request was in progress.");
   return *quota;
 }
 

@@ -18,7 +18,7 @@ Answer<void> check_supported(const auto& request) {
   for (const v1::VolumeCapability& capability : request.volume_capabilities())
     if (auto access = Access::parse(capability); !access) return refuse(access.error());
   if (!request.mutable_parameters().empty())
-    return refuse(Code::INVALID_ARGUMENT, "A claim has no mutable parameters. Use no VolumeAttributesClass.");
+    return refuse(Code::INVALID_ARGUMENT, "A claim has no mutable parameters. Do not use a VolumeAttributesClass.");
   return check_no_settings(fields_of(request.parameters()), "parameter");
 }
 
@@ -43,7 +43,8 @@ bool needs_writable_attribute(const v1::CreateVolumeRequest& request) {
 Answer<ClaimId> parse_live_id(const std::string& text) {
   auto id = ClaimId::parse(text);
   if (!id || id->snapshot.empty()) return id;
-  return refuse(Code::INVALID_ARGUMENT, "The id names a snapshot, which the driver neither expands nor deletes.");
+  return refuse(Code::INVALID_ARGUMENT,
+                "The volume id refers to a snapshot. The driver cannot expand or delete snapshots.");
 }
 
 Answer<Capacity> capacity_of(const v1::CapacityRange& range) {
@@ -60,7 +61,7 @@ grpc::Status ControllerService::CreateVolume(grpc::ServerContext* context, const
     if (request->volume_capabilities().empty()) return missing_field("volume_capabilities");
     if (auto supported = check_supported(*request); !supported) return supported;
     if (request->has_volume_content_source())
-      return refuse(Code::INVALID_ARGUMENT, "A claim cannot be made from a snapshot or from another claim.");
+      return refuse(Code::INVALID_ARGUMENT, "A claim cannot be created from a snapshot or from another claim.");
     const auto capacity = capacity_of(request->capacity_range());
     if (!capacity) return refuse(capacity.error());
     const auto session = session_for(*request, deadline);

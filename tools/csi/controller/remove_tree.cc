@@ -32,7 +32,8 @@ class TreeRemoval {
   Refusal refusal_for(Error error) const {
     Refusal refusal = failure("remove " + quoted_path(), error);
     if (error.code == EPERM)
-      refusal.message += " It may be immutable or append-only. Clear that with `chattr -ia` on a mount of the volume.";
+      refusal.message +=
+          " It may be immutable or append-only. Clear these attributes with `chattr -ia` on a mount of the volume.";
     return refusal;
   }
 

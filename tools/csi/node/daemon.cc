@@ -23,7 +23,7 @@ namespace {
 
 constexpr int kMountedAlready = 32;  // voldfs's exit status, as mount(8)'s
 constexpr char kOomScoreFile[] = "/proc/self/oom_score_adj";
-constexpr char kStillStarting[] = "The mount is still starting: its servers are slow, or out of reach.";
+constexpr char kStillStarting[] = "The mount is still starting. The servers are slow or unreachable.";
 
 enum class StartByte : uint8_t { kStarting, kRunning };
 
@@ -103,13 +103,16 @@ std::string options_for(const DaemonOptions& options, const ClaimId& id, const C
 Explained<void> check_cgroup(const std::string& cgroup) {
   struct statfs above {};
   if (::statfs(std::filesystem::path(cgroup).parent_path().c_str(), &above) < 0 || above.f_type != CGROUP2_SUPER_MAGIC)
-    return explain(cgroup +
-                   " is not in a cgroup2 file system. The node needs cgroup v2. With --cgroup= the mounts "
-                   "stay in the plugin's cgroup, and end with it.");
+    return explain(
+        cgroup +
+        " is not in a cgroup2 file system. The node requires cgroup v2. With an empty --cgroup=, the mounts stay in "
+        "the plugin's cgroup and are terminated with the plugin.");
   // Process 1 then is the pod's own, or lies outside of the cgroups that the pod sees.
   if (::getpid() == 1 ||
       read_at_most("/proc/1/cgroup", kStatusSizeMax).value_or("").find("0::/..") != std::string::npos)
-    return explain("The mounts would end with this container. It needs hostPID, and the host's cgroup namespace.");
+    return explain(
+        "The mounts would be terminated when this container stops. Run the container with hostPID and the host's "
+        "cgroup namespace.");
   return {};
 }
 
@@ -124,7 +127,8 @@ Explained<void> check_daemons_can_run(const DaemonOptions& options) {
   }
   const Escape escape(options.cgroup);
   if (auto left = run_in_child(Deadline::in_ms(kCallMsMax), [&] { return escape.leave_cgroup() ? 0 : errno; }); !left)
-    return explain("Cannot move a process into " + options.cgroup + cause(left.error().code) + " Run it privileged.");
+    return explain("Cannot move a process into " + options.cgroup + cause(left.error().code) +
+                   " Run the plugin in a privileged container.");
   if (!run_in_child(Deadline::in_ms(kCallMsMax), [&] { return escape.lower_oom_score() ? 0 : EACCES; }))
     spdlog::warn("oom_score_not_lowered wanted={} reason=\"it needs CAP_SYS_RESOURCE\"", kDaemonOomScoreAdj);
   return {};
@@ -144,7 +148,7 @@ Answer<void> start_daemon(const DaemonOptions& options, const ClaimId& id, const
   if (!status) return refuse(Code::UNAVAILABLE, kStillStarting);
   if (*status == 0 || *status == kMountedAlready) return {};
   const std::string said(trim_blanks(read_at_most(start_file, kStatusSizeMax).value_or("")));
-  return refuse(Code::UNAVAILABLE, fmt::format("The mount has failed with status {}. {}", *status, said));
+  return refuse(Code::UNAVAILABLE, fmt::format("The mount failed with status {}. {}", *status, said));
 }
 
 bool has_daemon(const ClaimFolder& folder) { return is_locked(folder, StartByte::kRunning).value_or(false); }
@@ -156,7 +160,7 @@ Result<void> disown_daemon(const ClaimFolder& folder) {
 Answer<void> await_start(const ClaimFolder& folder, const std::string& staging, const Deadline& deadline) {
   do {
     const auto is_starting = is_locked(folder, StartByte::kStarting);
-    if (!is_starting) return refuse(failure("look at " + folder.start_file(), is_starting.error()));
+    if (!is_starting) return refuse(failure("inspect " + folder.start_file(), is_starting.error()));
     if (!*is_starting || fuse::mount_on(staging.c_str())) return {};
   } while (deadline.pause());
   return refuse(Code::UNAVAILABLE, kStillStarting);

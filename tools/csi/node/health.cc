@@ -27,8 +27,8 @@ Usage usage_of(uint64_t total, uint64_t free, uint64_t available, uint64_t unit)
 }
 
 std::string trouble_with_daemon(Error error) {
-  if (is_dead(error)) return "The mount's daemon has ended. Containers get a new mount when they restart.";
-  return "The mount's daemon does not answer: " + std::generic_category().message(error.code) + ".";
+  if (is_dead(error)) return "The mount's daemon has exited. Containers get a new mount when they restart.";
+  return "The mount's daemon does not respond: " + std::generic_category().message(error.code) + ".";
 }
 
 }  // namespace
@@ -61,7 +61,7 @@ Health examine_mount(const std::string& directory, const Deadline& deadline) {
   const auto status = ask_daemon(directory, deadline);
   if (!status) return health.trouble = trouble_with_daemon(status.error()), health;
   if (!status->bricks_down.empty())
-    health.trouble = fmt::format("The mount does not reach brick {}. See `voldctl volume status` on a server.",
+    health.trouble = fmt::format("The mount cannot reach brick {}. See `voldctl volume status` on a server.",
                                  fmt::join(status->bricks_down, ", "));
   const auto space = ask_in_child<struct statfs>(deadline.at_most_ms(kProbeMs), [&](struct statfs& into) {
     struct stat root {};  // which somebody may have removed
@@ -69,10 +69,10 @@ Health examine_mount(const std::string& directory, const Deadline& deadline) {
     return ::statfs(directory.c_str(), &into) < 0 || (asks_root && ::stat(directory.c_str(), &root) < 0) ? errno : 0;
   });
   if (!space && space.error().code == ESTALE)
-    health.trouble = "The claim's directory was removed. Once it is back, containers get it when they restart.";
+    health.trouble = "The claim's directory was removed. After it has been restored, restart the containers to use it.";
   if (!space && health.trouble.empty())
     health.trouble =
-        "The claim's directory does not answer: " + std::generic_category().message(space.error().code) + ".";
+        "The claim's directory cannot be accessed: " + std::generic_category().message(space.error().code) + ".";
   if (!space) return health;
   health.bytes = usage_of(space->f_blocks, space->f_bfree, space->f_bavail, std::max<uint64_t>(space->f_frsize, 1));
   if (status->has_object_limit) health.inodes = usage_of(space->f_files, space->f_ffree, space->f_ffree, 1);

@@ -30,7 +30,8 @@ NodeClaims::NodeClaims(const NodeOptions& options)
 Explained<std::unique_ptr<NodeClaims>> NodeClaims::open(const NodeOptions& options) {
   if (options.is_for_kubelet && propagates_mounts(options.state_dir) != true)
     return explain(
-        "kubelet would not see the mounts. Give the plugin kubelet's folder with mountPropagation: Bidirectional.");
+        "kubelet would not see the mounts. Mount kubelet's directory into the plugin's container with "
+        "mountPropagation: Bidirectional.");
   std::unique_ptr<NodeClaims> claims(new NodeClaims(options));
   if (auto can_run = check_daemons_can_run(claims->context_.daemon); !can_run) return explain(can_run.error());
   if (auto listed = claims->each_folder(std::bind_front(&NodeClaims::take_over, claims.get())); !listed)

@@ -21,7 +21,7 @@ Answer<std::string> path_field(const std::string& name, const std::string& path)
       std::ranges::count(names, "..") == 0)
     return normal;
   return refuse(Code::INVALID_ARGUMENT,
-                name + " " + quote_for_message(path) + " is not an absolute path without \"..\".");
+                name + " " + quote_for_message(path) + " must be an absolute path without \"..\".");
 }
 
 // Of a request to stage or to publish.
@@ -88,7 +88,8 @@ grpc::Status NodeService::NodePublishVolume(grpc::ServerContext* context, const 
       return refuse(Code::FAILED_PRECONDITION, "The field staging_target_path is missing. Stage the claim first.");
     const auto staging = path_field("staging_target_path", request->staging_target_path());
     if (!staging) return refuse(staging.error());
-    if (*staging == *target) return refuse(Code::INVALID_ARGUMENT, "The target is the staging path.");
+    if (*staging == *target)
+      return refuse(Code::INVALID_ARGUMENT, "The target path must differ from the staging path.");
     MountRequest wanted = mount_request(*staging, *request);
     if (request->secrets().empty()) wanted.credentials.reset();
     wanted.target = *target;
@@ -120,7 +121,7 @@ grpc::Status NodeService::NodeGetVolumeStats(grpc::ServerContext* context, const
     const auto id = ClaimId::parse(request->volume_id());
     if (!id) return refuse(id.error());
     const auto top = path.starts_with('/') ? top_mount(path) : std::nullopt;
-    if (!top) return refuse(failure("look at " + quote_for_message(path), top.error()));
+    if (!top) return refuse(failure("inspect " + quote_for_message(path), top.error()));
     if (!*top || !is_mount_of(**top, *id))
       return refuse(Code::NOT_FOUND, "The claim is not mounted on " + quote_for_message(path) + ".");
     const Health health = examine_mount(path, deadline);

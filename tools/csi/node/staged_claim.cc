@@ -38,7 +38,8 @@ Answer<void> StagedClaim::stage(const MountRequest& request) {
   forget_unmounted_targets();
   if (!record_ || (record_->targets.empty() && !is_mount_point(record_->staging))) return stage_first(request);
   if (record_->staging == request.staging) return stage_again(request);
-  return refuse(Code::FAILED_PRECONDITION, "The claim is staged at " + quote_for_message(record_->staging) + ".");
+  return refuse(Code::FAILED_PRECONDITION,
+                "The claim is already staged at " + quote_for_message(record_->staging) + ".");
 }
 
 Answer<void> StagedClaim::unstage(const std::string& staging) {
@@ -69,7 +70,8 @@ Answer<void> StagedClaim::unpublish(const std::string& target) {
   const bool was_published = record_ && record_->targets.erase(target) != 0;
   if (!*is_bare && !was_published) return {};
   if (!*is_bare)
-    return refuse(Code::FAILED_PRECONDITION, "Another mount lies on top of " + quote_for_message(target) + ".");
+    return refuse(Code::FAILED_PRECONDITION,
+                  "Another file system is mounted on top of " + quote_for_message(target) + ".");
   if (::rmdir(target.c_str()) < 0 && errno != ENOENT) {
     const Error error = Error::from_errno();
     return refuse(Code::INTERNAL, failure("remove " + quote_for_message(target), error).message);
@@ -91,7 +93,8 @@ Answer<void> StagedClaim::stage_first(const MountRequest& request) {
     return refuse(
         Code::FAILED_PRECONDITION,
         "The staging path " + quote_for_message(request.staging) +
-            " is not a directory that the driver can see. The chart's value kubeletDir must be kubelet's --root-dir, with which this path begins.");
+            " is not a directory that the driver can see. Set the chart's value kubeletDir to kubelet's --root-dir, "
+            "which is the first part of this path.");
   const auto staged =
       begin_record(request.staging, *request.access, *credentials).and_then([&] { return ensure_daemon(); });
   if (staged) return {};
@@ -108,7 +111,7 @@ Answer<void> StagedClaim::stage_again(const MountRequest& request) {
   if (!request.access) {
     objection = refuse(request.access.error());
   } else if (request.access->flags != record_->flags) {
-    objection = refuse(Code::ALREADY_EXISTS, "The claim is staged with the options " + record_->options + ".");
+    objection = refuse(Code::ALREADY_EXISTS, "The claim is already staged with the options " + record_->options + ".");
   } else if (request.access->options != record_->options) {  // for the daemon's next start
     record_->options = request.access->options;
     if (auto written = folder_.write(*record_); !written) objection = written;
@@ -130,8 +133,9 @@ Answer<void> StagedClaim::publish_first(const MountRequest& request) {
   forget_unmounted_targets();
   for (const auto& [other, publication] : record_->targets) {
     if (is_exclusive(wanted) || is_exclusive(publication))
-      return refuse(Code::FAILED_PRECONDITION, "The claim's access mode allows one target, and it is published at " +
-                                                   quote_for_message(other) + ".");
+      return refuse(Code::FAILED_PRECONDITION,
+                    "The claim's access mode allows only one target, and the claim is already published at " +
+                        quote_for_message(other) + ".");
   }
   const auto staging = staging_for_new_target().and_then(
       [&](const Staging& found) { return make_writable_for(wanted, request.access, found); });
@@ -139,7 +143,7 @@ Answer<void> StagedClaim::publish_first(const MountRequest& request) {
   if (wanted.group.has_value() && is_writer(wanted)) {
     // A volume that is read-only can still be read.
     if (auto set = set_root_group(*staging, *wanted.group, deadline_); !set && set.error().code != EROFS)
-      return refuse(failure("give the claim the pod's group", set.error()));
+      return refuse(failure("assign the pod's group to the claim", set.error()));
   }
   record_->targets[request.target] = wanted;
   if (auto written = folder_.write(*record_); !written) return written;
@@ -168,9 +172,10 @@ Answer<void> StagedClaim::publish_again(const MountRequest& request, const Mount
   const Publication& has = record_->targets.at(request.target);
   const Publication wanted = publication_of(*request.access, request.is_read_only);
   if (has.mode == wanted.mode && has.flags == wanted.flags && has.group.held == wanted.group.held) return {};
-  return object_to_change(refuse(Code::ALREADY_EXISTS,
-                                 "The claim is published here with another access mode, group, "
-                                 "readonly or mount options. Those stay until the pod ends."));
+  return object_to_change(refuse(
+      Code::ALREADY_EXISTS,
+      "The claim is already published here with a different access mode, group, readonly flag or mount options. These "
+      "cannot change until the pod terminates."));
 }
 
 // A dead target is covered, and never bared: a container that starts meanwhile would write to the node's own disk.
@@ -187,7 +192,7 @@ Answer<void> StagedClaim::renew_target(const MountRequest& request, const MountE
   if (!staging) return refuse(staging.error());
   // First, because kubelet itself meddles with subpaths that differ from a working target.
   if (auto renewed = renew_subpaths(*staging, id_, target.directory, flags, deadline_); !renewed)
-    return refuse(failure("renew the pod's subpaths", renewed.error()));
+    return refuse(failure("remount the pod's subpaths", renewed.error()));
   if (target.number == staging->device) return {};
   renew_root_group(*staging, target, publication);
   // A covered mount would keep a retired daemon running until the pod ends.
@@ -204,7 +209,7 @@ void StagedClaim::renew_root_group(const Staging& staging, const MountEntry& tar
   if (root_inode({target.directory, target.number}, deadline_) == root_inode(staging, deadline_)) return;
   if (auto set = set_root_group(staging, *publication.group, deadline_.at_most_ms(kProbeMs)); !set)
     spdlog::warn("group_not_set claim={} reason=\"{}\"", quote_for_message(id_.text()),
-                 failure("give the claim the pod's group", set.error()).message);
+                 failure("assign the pod's group to the claim", set.error()).message);
 }
 
 // A new pod gets no mount unless that is known to be of the right directory.
@@ -255,7 +260,7 @@ Answer<FoundDirectory> StagedClaim::look_up(const Staging& staging, int64_t time
 
 Answer<Staging> StagedClaim::follow_directory(const Staging& staging, const FoundDirectory& named) {
   const auto is_current = is_mounted_at(named, staging, *record_, deadline_);
-  if (!is_current) return refuse(failure("look at " + quote_for_message(staging.directory), is_current.error()));
+  if (!is_current) return refuse(failure("inspect " + quote_for_message(staging.directory), is_current.error()));
   if (!*is_current) {
     if (auto retired = retire_daemon("the claim's directory was replaced"); !retired) return refuse(retired.error());
   }
@@ -285,7 +290,8 @@ Answer<std::optional<Staging>> StagedClaim::clear_dead_staging() {
   if (status)
     return Staging{staging, (*mounted)->number, (*mounted)->is_mounted_read_only, !status->bricks_down.empty()};
   if (!is_dead(status.error()))
-    return refuse(Code::UNAVAILABLE, "The mount's daemon does not answer. If it hangs, kill it: it is started again.");
+    return refuse(Code::UNAVAILABLE,
+                  "The mount's daemon does not respond. If it hangs, kill it, and the driver will start it again.");
   spdlog::warn("daemon_dead claim={} next=\"it is started again when kubelet calls\"", quote_for_message(id_.text()));
   if (auto bare = unmount_layers(staging, id_, deadline_); !bare)
     return refuse(failure("unmount " + quote_for_message(staging), bare.error()));
@@ -301,7 +307,7 @@ Answer<Staging> StagedClaim::ensure_daemon() {
   const auto mounted =
       start_daemon(node_.daemon, id_, *record_, folder_, deadline_).and_then([&] { return own_mount_on(staging, ""); });
   if (!mounted) return refuse(mounted.error());
-  if (!*mounted) return refuse(Code::UNAVAILABLE, "The mount has ended as soon as it was made.");
+  if (!*mounted) return refuse(Code::UNAVAILABLE, "The mount disappeared immediately after it was created.");
   spdlog::info("claim_staged claim={} directory={} staging={}", quote_for_message(id_.text()),
                quote_for_message("/" + record_->path_of(id_)), quote_for_message(staging));
   return Staging{staging, (*mounted)->number, (*mounted)->is_mounted_read_only};
@@ -311,7 +317,7 @@ Answer<Staging> StagedClaim::ensure_daemon() {
 Answer<std::optional<MountEntry>> StagedClaim::own_mount_on(const std::string& directory,
                                                             const std::string& source) const {
   const auto top = top_mount(directory);
-  if (!top) return refuse(failure("look at " + quote_for_message(directory), top.error()));
+  if (!top) return refuse(failure("inspect " + quote_for_message(directory), top.error()));
   if (!*top || (source.empty() ? is_mount_of(**top, id_) : is_mount_of(**top, id_, source))) return *top;
   return refuse(Code::ALREADY_EXISTS,
                 quote_for_message((*top)->device) + " is mounted on " + quote_for_message(directory) + ".");

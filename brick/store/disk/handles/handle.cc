@@ -107,7 +107,8 @@ class SipHash {
  private:
   // Without a MAC nothing may be served: a handle would open whatever a client asks for.
   [[noreturn]] static void give_up() {
-    std::fputs("voldbrick: OpenSSL's default provider has no SipHash, which the handles need\n", stderr);
+    std::fputs("voldbrick: OpenSSL's default provider does not offer SipHash, which is required for file handles\n",
+               stderr);
     std::abort();
   }
 

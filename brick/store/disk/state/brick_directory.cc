@@ -41,7 +41,7 @@ Explained<std::shared_ptr<BrickDirectory>> BrickDirectory::open(const StoreOptio
   self->dot_.reset(openat(self->root(), ".voldfs", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   const auto is_brick = self->dot_ ? exists_at(self->dot(), "brick.json", 0) : fail_errno();
   if (!is_brick && is_disk_error(is_brick.error())) return explain(self->complaint("cannot be read", is_brick.error()));
-  if (is_brick != true) return explain(self->complaint("is not a brick: make it one with `voldctl brick init`."));
+  if (is_brick != true) return explain(self->complaint("is not initialized. Initialize it with `voldctl brick init`."));
   if (auto done = self->take_lock(); !done) return explain(done.error());
   if (auto done = self->load_identity(); !done) return explain(done.error());
   if (auto done = self->load_secrets(); !done) return explain(done.error());
@@ -49,8 +49,8 @@ Explained<std::shared_ptr<BrickDirectory>> BrickDirectory::open(const StoreOptio
   if (const auto* entry = self->map_.brick(self->identity_.brick);
       entry != nullptr && entry->generation > self->identity_.generation) {
     return explain(self->complaint(
-        "was given up with `force`, and the volume has gone on without its files. Copy what you need from it into a "
-        "mount, then empty it."));
+        "was removed or replaced with `force`, and its files are no longer part of the volume. Copy the files that you "
+        "need into a mount of the volume, and then empty the brick."));
   }
   if (auto noted = self->lock_out_older_programs(self->map_); !noted)
     return explain(self->complaint("cannot write brick.json", noted.error()));
@@ -78,15 +78,15 @@ Result<void> BrickDirectory::set_identity(const Identity& identity) {
 Explained<void> BrickDirectory::take_lock() {
   lock_.reset(openat(dot_.get(), "lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!lock_ && errno == EROFS)
-    return explain(complaint("is on a read-only file system: mount it writable (mount -o remount,rw)."));
+    return explain(complaint("is on a read-only file system. Remount it read-write (mount -o remount,rw)."));
   if (!lock_) return explain(complaint("cannot be locked", Error::from_errno()));
   const int64_t until = boottime_ms() + kLockWaitMs;
   while (flock(lock_.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EWOULDBLOCK) return explain(complaint("cannot be locked", Error::from_errno()));
     if (boottime_ms() >= until) {
       const auto holder = process_of_brick(options_.path);
-      return explain(complaint("is served already" + (holder ? ", by process " + std::to_string(*holder) : "") +
-                               ": stop that one first, or give this one another --path."));
+      return explain(complaint("is already running" + (holder ? " as process " + std::to_string(*holder) : "") +
+                               ". Stop that process first, or specify another --path."));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
@@ -100,17 +100,18 @@ Explained<void> BrickDirectory::take_lock() {
 Explained<void> BrickDirectory::load_identity() {
   auto found = read_identity(dot_.get(), options_.path);
   if (!found) return explain(found.error());
-  if (!*found) return explain(complaint("is not a brick."));
+  if (!*found) return explain(complaint("is not initialized."));
   identity_ = **found;
   if (is_replica() && !is_on(root(), identity_.file_system)) {
     return explain(
-        complaint("is a copy of a replica, and may have forgotten its votes: empty it, and initialize it again."));
+        complaint("is a copy of a replica, so its record of primary elections may be out of date. Empty it, and "
+                  "initialize it again."));
   }
   auto root_id = get_id(root_.get());
   if (!root_id || *root_id != kRootId) {
-    return explain(
-        complaint("has lost its extended attributes (it was copied without them?): restore it with "
-                  "`rsync -aHAX` or `tar --xattrs --xattrs-include='*'`, as root."));
+    return explain(complaint(
+        "has lost its extended attributes, perhaps because it was copied without them. Restore it with `rsync -aHAX` "
+        "or `tar --xattrs --xattrs-include='*'`, as root."));
   }
   if (!read_xattr(root_.get(), kXattrBrick)) {  // made by a program that did not write it yet; a full disk may be why
     const std::string mark = brick_mark(identity_.volume, identity_.brick);
@@ -125,10 +126,11 @@ Explained<void> BrickDirectory::load_secrets() {
       return explain(complaint("is a copy, and cannot write a new .voldfs/key", renewed.error()));
   }
   auto key_text = read_small_file(dot_.get(), "key");
-  if (!key_text || key_text->size() < kKeyMin) return explain(complaint("has no usable .voldfs/key: restore it."));
+  if (!key_text || key_text->size() < kKeyMin)
+    return explain(complaint("has no usable .voldfs/key. Restore that file from a backup."));
   handle_key_.assign(key_text->begin(), key_text->end());
   auto text = read_small_file(dot_.get(), "secret");
-  if (!text) return explain(complaint("has no .voldfs/secret: copy it from another brick of the volume."));
+  if (!text) return explain(complaint("has no .voldfs/secret. Copy that file from another brick of the volume."));
   auto parsed = parse_secret_text(*text, "The secret " + options_.path + "/.voldfs/secret");
   if (!parsed) return explain(parsed.error());
   secret_ = std::move(*parsed);
@@ -140,7 +142,8 @@ Explained<void> BrickDirectory::load_map() {
   if (auto text = read_small_file(dot_.get(), "map.json")) own = MapDocument::parse(*text);
   if (own) map_ = *own;
   if (options_.map_file.empty()) {
-    return own ? Explained<void>() : explain(complaint("has no usable .voldfs/map.json: start it with --map=FILE."));
+    return own ? Explained<void>()
+               : explain(complaint("has no usable .voldfs/map.json. Start the brick with --map=FILE."));
   }
   auto text = read_text_file(options_.map_file, kSmallJson.size_max);
   if (!text) {
@@ -151,10 +154,10 @@ Explained<void> BrickDirectory::load_map() {
   if (!given) return explain(options_.map_file + ": " + given.error());
   if (given->volume != identity_.volume) {
     return explain(complaint("belongs to the volume " + identity_.volume.uuid() + ", not to " + given->name + " (" +
-                             given->volume.uuid() + "): give the right --path or --map."));
+                             given->volume.uuid() + "). Correct --path or --map."));
   }
   if (!given->brick(identity_.brick)) {
-    return explain(complaint("is not in the volume map " + options_.map_file + ": give the right --path or --map."));
+    return explain(complaint("is not in the volume map " + options_.map_file + ". Correct --path or --map."));
   }
   const MapOrder order = own ? own->order_of(*given) : MapOrder::kNewer;
   if (order == MapOrder::kOlder || order == MapOrder::kSibling)
@@ -165,7 +168,7 @@ Explained<void> BrickDirectory::load_map() {
     return {};
   }
   if (auto written = write_small_file(dot_.get(), "map.json", given->text, 0600); !written) {
-    if (!is_full(written.error())) return explain(complaint("cannot keep the map", written.error()));
+    if (!is_full(written.error())) return explain(complaint("cannot save the volume map", written.error()));
     spdlog::warn("map_unwritten path={} reason=\"the disk is full\"", options_.path);
   }
   map_ = *given;

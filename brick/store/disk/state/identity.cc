@@ -63,10 +63,12 @@ std::string fsid_text(int fd) {
 
 Explained<Identity> identity_of(const json& file, const std::string& path) {
   if (file.value("format", 0u) != kFormat || (file.value("incompat", uint64_t{0}) & ~kIncompatKnown) != 0) {
-    return explain("The brick " + path + " has a newer format than this program knows: install a newer voldfs.");
+    return explain("The brick " + path +
+                   " has a newer on-disk format than this release supports. Install a newer voldfs.");
   }
   if ((file.value("ro_compat", uint64_t{0}) & ~kReadOnlyKnown) != 0) {
-    return explain("The brick " + path + " may only be read by this program: install a newer voldfs.");
+    return explain("The brick " + path +
+                   " uses features that this release can read but not write. Install a newer voldfs.");
   }
   Identity identity;
   auto volume = Id::parse(file.at("volume").get<std::string>());
@@ -102,14 +104,16 @@ Explained<std::optional<Identity>> read_identity(int dot, const std::string& pat
   if (!text)
     return explain("The brick " + path + ": brick.json cannot be read: " + std::strerror(text.error().code) + ".");
   const auto file = parse_json(*text, kSmallJson, "The file " + path + "/.voldfs/brick.json");
-  if (!file) return explain(file.error() + " It is damaged: restore it, or start once with --init after removing it.");
+  if (!file)
+    return explain(file.error() +
+                   " The file is damaged. Restore it, or remove it and start the brick once with --init.");
   try {
     auto identity = identity_of(*file, path);
     if (!identity) return explain(identity.error());
     return *identity;
   } catch (const std::exception& error) {
     return explain("The file " + path + "/.voldfs/brick.json is damaged (" + cause_of(error) +
-                   "): restore it, or start once with --init after removing it.");
+                   "). Restore it, or remove it and start the brick once with --init.");
   }
 }
 

@@ -32,7 +32,7 @@ Explained<void> read_roots_file(const std::string& path, Explained<T> (*parse)(s
   if (!file || ::fstat(file.get(), &found) != 0) return refuse(std::generic_category().message(errno) + ".");
   // The map may lie in a directory where others can make files.
   if (!S_ISREG(found.st_mode) || found.st_uid != 0 || (found.st_mode & 077) != 0)
-    return refuse("It must be a regular file of root with mode 0600.");
+    return refuse("It must be a regular file owned by root, with mode 0600.");
   std::array<char, kKeyringFileMax> text{};
   const ssize_t size = ::read(file.get(), text.data(), text.size());
   if (size < 0) return refuse(std::generic_category().message(errno) + ".");
@@ -88,7 +88,8 @@ Explained<void> KeyringFiles::read_given_key() {
 
 Explained<void> KeyringFiles::save_key() {
   if (servers_key_.empty())
-    return explain("The volume has snapshots, and this brick has no servers' key to protect them from clients.");
+    return explain(
+        "The volume has snapshots, but this brick does not have the servers' key, which protects them from clients.");
   if (servers_key_ == saved_key_) return {};
   if (const auto done = write_small_file(dot_, kServersKeyFile, secret_digits(servers_key_) + '\n', 0600); !done)
     return explain("The servers' key cannot be saved: " + std::generic_category().message(done.error().code) + ".");
@@ -103,7 +104,8 @@ Explained<void> KeyringFiles::save() {
   else if (::unlinkat(dot_, kKeyringCopy, 0) != 0 && errno != ENOENT) done = fail_errno();
   if (done) done = write_small_file(dot_, "secret", secret_digits(keyring_.current) + '\n', 0600);
   if (!done)
-    return explain("It cannot be saved in .voldfs: " + std::generic_category().message(done.error().code) + ".");
+    return explain(
+        "The volume's secret cannot be saved in .voldfs: " + std::generic_category().message(done.error().code) + ".");
   saved_ = keyring_;
   return {};
 }

@@ -30,7 +30,7 @@ MapDocument::Brick brick_of(const json& entry) {
   MapDocument::Brick brick;
   brick.id = id_at(entry, "id");
   const auto ordinal = entry.at("ordinal").get<uint32_t>();
-  if (ordinal == 0 || ordinal > wire::kOrdinalMax) throw BadField("an ordinal is not within 1 to 1023");
+  if (ordinal == 0 || ordinal > wire::kOrdinalMax) throw BadField("a brick's ordinal is not between 1 and 1023");
   brick.ordinal = static_cast<uint16_t>(ordinal);
   brick.path = entry.value("path", "");
   brick.generation = entry.value("generation", 0U);
@@ -114,7 +114,7 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
     map.text = text;
     return map;
   } catch (const std::exception& error) {
-    return explain("The volume map cannot be understood: " + cause_of(error) + ".");
+    return explain("The volume map cannot be used: " + cause_of(error) + ".");
   }
 }
 

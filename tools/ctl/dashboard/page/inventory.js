@@ -90,7 +90,7 @@ const QUOTA_COLUMNS = [
 function snapshotHealth({count, broken, missed}) {
   if (broken > 0) return {text: `${broken} broken`, tone: 'bad'};
   if (missed) return {text: 'Schedule missed', tone: 'warn'};
-  return count > 0 ? {text: 'Sound', tone: 'good'} : {text: 'None', tone: 'idle'};
+  return count > 0 ? {text: 'Intact', tone: 'good'} : {text: 'None', tone: 'idle'};
 }
 
 /** @type {Column<Snapshots & {volume: string}>[]} */
