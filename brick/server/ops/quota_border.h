@@ -10,27 +10,32 @@
 
 namespace voldfs::server {
 
-// Lets one rename or link into the quotas that it enters, and keeps its room there while this object lives.
+// Checks whether a rename or link may bring a file or directory into other quotas, and reserves its usage in those
+// quotas until this object is destroyed.
 //
-// EDQUOT: a file does not fit, or a directory meets a full quota. EXDEV: a directory crosses a border of quotas that
-// do not nest. What nobody can tell passes, because the usage follows what is moved in any case. One thread.
+// The check fails with EDQUOT if a file does not fit, or if a directory would enter a quota that is full. It fails with
+// EXDEV if a directory would move between quotas on a volume without nested quotas. If the quotas or the usage cannot
+// be determined, the operation is allowed, because the usage is transferred correctly in any case.
+//
+// Not thread-safe.
 class QuotaBorder {
  public:
   explicit QuotaBorder(store::Store& store) : store_(store), ledger_(store.quotas()) {}
 
-  // Call one of these, once. The first may ask the bricks of the old name and of the file.
+  // Call only one of these methods, and only once. The first may send requests to the bricks that store the old name
+  // and the file.
   Result<void> admit_rename(const wire::TxnRecord& txn);
   Result<void> admit_rename(const store::Directory& from, std::string_view name, const store::Directory& to);
   Result<void> admit_link(const wire::LinkBody& link);
 
  private:
-  using Quotas = std::vector<uint32_t>;  // the innermost first
+  using Quotas = std::vector<uint32_t>;  // Quota numbers, starting with the innermost.
   struct File {
     wire::QuotaUsage usage;
-    Quotas quotas;  // that it counts for
+    Quotas quotas;  // The quotas that the file counts toward.
   };
 
-  // `file` fails with EISDIR for a directory.
+  // The callback `file` describes the object that is moved. It must fail with EISDIR if that object is a directory.
   Result<void> admit_move(const wire::Place& from, const Id& to, const std::function<Result<File>()>& file);
   Result<Quotas> quotas_at(const wire::Place& place) const;
   Result<File> file_at(int fd) const;

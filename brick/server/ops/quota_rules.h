@@ -8,15 +8,18 @@
 
 namespace voldfs::server {
 
-// What quotas say to allocations and to gathered writes. Everything passes while they are off.
+// Quota checks for allocations and for gathered (buffered) writes. They allow everything while quotas are disabled.
 
-// EDQUOT. EOPNOTSUPP: blocks beyond the file's end would not be counted.
+// Reserves quota for an fallocate(2) request. Fails with EDQUOT if a limit does not allow it. Under a limit on bytes,
+// an allocation beyond the end of the file with FALLOC_FL_KEEP_SIZE fails with EOPNOTSUPP, because those blocks would
+// not be counted.
 Result<void> admit_allocation(store::Store& store, store::CountedInode& file, const wire::FallocateBody& body);
 
-// Encloses a write, a truncation or an allocation at `offset`, so that a hole which it makes is not counted.
+// Returns a guard to hold during a write, truncation or allocation at `offset`, so that a hole that the change creates
+// is not counted as data.
 store::HoleGuard guard_hole(Call& call, const store::Object& file, uint64_t offset);
 
-// Whether the file's quotas have room for all that a mount may gather.
+// Returns true if the file's quotas have enough space left for the largest amount of data that a mount may gather.
 bool has_quota_for_gathered(store::Store& store, const Id& file);
 
 }  // namespace voldfs::server
