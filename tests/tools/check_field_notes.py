@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""check_field_notes.py SOURCE BUILD: what docs/glusterfs.md shows of voldfs in its scenes from the field is what it says there."""
+"""check_field_notes.py SOURCE BUILD: tools/benchmark/field-notes prints the transcript in field_notes.txt."""
 
 import difflib
 import re
@@ -12,22 +12,16 @@ def lines_of(text):
     return [re.sub(r"\d+(\.\d+)?", "0", " ".join(line.split())) for line in text.splitlines() if line.strip()]
 
 
-def shown_in(page):
-    """The indented lines of its scenes."""
-    scenes = page.split("\n## Two scenes from the field\n")[1].split("\n## ")[0]
-    return "\n".join(line for line in scenes.splitlines() if line.startswith("    "))
-
-
 def main():
     source, build = sys.argv[1:]
     run = subprocess.run([f"{source}/tools/benchmark/field-notes", f"--build={build}"], check=True, stdout=subprocess.PIPE, text=True)
     said = lines_of(run.stdout.split("\n\n", 1)[1])  # behind the making of the cluster
-    with open(f"{source}/docs/glusterfs.md", encoding="utf-8") as file:
-        shown = lines_of(shown_in(file.read()))
+    with open(f"{source}/tests/tools/field_notes.txt", encoding="utf-8") as file:
+        shown = lines_of(file.read())
     # Three dots stand for lines that are left out.
     pattern = "\n".join(".*" if line == "..." else re.escape(line) for line in shown)
     if not re.fullmatch(pattern, "\n".join(said), re.DOTALL):
-        sys.exit("\n".join(difflib.unified_diff(shown, said, "docs/glusterfs.md", "tools/benchmark/field-notes", lineterm="")))
+        sys.exit("\n".join(difflib.unified_diff(shown, said, "field_notes.txt", "tools/benchmark/field-notes", lineterm="")))
 
 
 main()
