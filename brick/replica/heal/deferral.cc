@@ -11,8 +11,9 @@
 namespace voldfs::replica {
 namespace {
 
-// A file without an id is the brick's own, and is not read through the recording disk. A read of deferred bytes writes
-// them on the secondaries, which a protected file refuses, and which takes a file's capabilities.
+// A file without an id is one of the brick's own files, and is not read through the RecordingDisk. A read of deferred
+// bytes also writes them on the secondaries. An immutable or append-only file refuses that write, and a file with
+// capabilities would lose them.
 bool may_be_deferred(const InodeState& file) {
   return file.xattrs.contains(store::kXattrId) && !file.xattrs.contains("security.capability") &&
          (file.flags & (FS_IMMUTABLE_FL | FS_APPEND_FL)) == 0;

@@ -8,28 +8,38 @@
 
 namespace voldfs::replica {
 
-// The file data that a provisional heal leaves to a later one (docs/design/heal.md). One thread.
+// Collects the file data that a provisional heal does not compare, and leaves to a second heal.
+//
+// A heal makes another replica, the target, equal to the primary. After all replicas have lost power, the set cannot
+// serve clients until a heal has ended, and comparing all recently written data would take long. Both copies have every
+// synced write, and either version of the unsynced bytes is correct until a client has read one. So the first heal may
+// skip that data (see "After a blackout" in docs/design/heal.md).
+//
+// The primary creates one Deferral for each heal. PatchMaker offers each file to take(). Before the last round, the
+// heal either calls cancel() or keeps files() for HealHost::defer(). Only the heal's thread uses the object.
 class Deferral {
  public:
+  // If `is_on` is false, nothing is ever deferred.
   explicit Deferral(bool is_on) : is_on_(is_on) {}
 
   bool is_on() const { return is_on_; }
-  // The target lacks the region, or knows that its copy is damaged.
+  // Excludes the region's inodes from deferral, because the target is missing the region or knows that its copy is
+  // damaged.
   void require(const Region& region);
-  // True: the data of `work` is deferred.
+  // Defers the byte ranges of `work` if that is allowed. Returns false if the caller has to compare them now.
   bool take(const InodeWork& work, const LinkedInode& file);
 
   const DeferredRanges::Files& files() const { return files_; }
-  // Whether comparing them now would take longer than a second heal is worth.
+  // Returns true if comparing the deferred data now would take long enough to justify a second heal.
   bool is_worth_it() const;
-  // Defers no more, and returns what was deferred to `work`.
+  // Stops deferring, and adds everything that was deferred back to `work`.
   void cancel(WorkList& work);
 
  private:
   bool is_on_;
-  RangeSet<InodeKey> required_;  // beyond kDeferredRangesMax ranges, they are widened
+  RangeSet<InodeKey> required_;  // Beyond kDeferredRangesMax ranges, new keys widen an existing range.
   DeferredRanges::Files files_;
-  uint64_t ranges_ = 0, bytes_ = 0;
+  uint64_t ranges_ = 0, bytes_ = 0;  // The amount of deferred data.
 };
 
 }  // namespace voldfs::replica

@@ -38,7 +38,8 @@ Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchSt
   return set_entry(key, dir, step.name.c_str(), step.inode);
 }
 
-// The kernel always knows the path of a directory. Of a file it knows at most one, which says nothing of other names.
+// The kernel always knows the path of a directory. For a file it knows at most one path, which says nothing about the
+// file's other names.
 Result<LinkedInode> DirectoryPatcher::open_in_tree(const InodeKey& key, bool is_suspect) {
   auto inode = open_linked(tree_, key);
   if (!inode || key <= store::kDotKey) return inode;
@@ -64,7 +65,7 @@ Result<void> DirectoryPatcher::abandon(const InodeKey& key) {
   return tree_.forget(key);
 }
 
-// `is_intact`: the primary can give the inode, so this replica's copy is not needed.
+// `is_intact` means that the primary can supply the inode, so that this replica's copy is not needed.
 Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
                                          bool is_intact) {
   const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
@@ -72,7 +73,8 @@ Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const cha
   if (*present == wanted) return {};
   if (auto logged = recorder_.will_change({Item::Kind::kEntry, key, name}); !logged) return logged;
   if (present->type != 0) {
-    // With the right key it is a damaged copy, which no name will take back.
+    // If the key is the wanted one, the inode is a damaged copy. No name will take it back, so it is treated as
+    // keyless.
     auto removed = staging_.put(key, dir, name, present->key == wanted.key ? InodeKey{} : present->key);
     if (!removed) return removed;
   }
@@ -80,8 +82,8 @@ Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const cha
   return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted, is_suspect);
 }
 
-// What is here may be the sound copy, and stays. A free name gets a withheld inode, so that it gives EIO and not
-// ENOENT.
+// An inode that has the name here may be the intact copy, so it stays. A free name gets a withheld inode, so that
+// accessing it fails with EIO and not with ENOENT.
 Result<void> DirectoryPatcher::set_damaged_entry(const InodeKey& key, int dir, const char* name,
                                                  const InodeIdentity& wanted) {
   const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
@@ -136,8 +138,9 @@ Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* n
     });
   }
   if (auto moved = move_directory(wanted.key, inode, dir, name); moved || moved.error().code != EINVAL) return moved;
-  // `dir` is below the directory that it is to hold, so one of the entries between them is wrong. Staging `dir` breaks
-  // the cycle. If its own entry was right, restoring that stages its parent, and so on up to the wrong one.
+  // `dir` is located below the directory that it should contain, so one of the entries between them is wrong. Staging
+  // `dir` breaks the cycle. If its own entry was right, restoring that entry stages its parent, and so on up to the
+  // wrong entry.
   const auto origin = prepare_move(key, dir);
   if (!origin) return fail(origin.error());
   if (auto staged = staging_.move_in(dir, origin->parent.get(), origin->name.c_str(), key); !staged) return staged;
@@ -160,7 +163,8 @@ Result<DirectoryPatcher::Origin> DirectoryPatcher::prepare_move(const InodeKey& 
   if (!name) return fail(name.error());
   const auto parent_key = tree_.key_of(parent.get());
   if (!parent_key && parent_key.error().code != ENODATA) return fail(parent_key.error());
-  auto logged = recorder_.will_need({Item::Kind::kAttributes, key});  // a new ".." may move the mtime
+  // A change of ".." may move the mtime.
+  auto logged = recorder_.will_need({Item::Kind::kAttributes, key});
   if (logged && parent_key) logged = recorder_.will_need({Item::Kind::kEntry, *parent_key, *name});
   if (!logged) return fail(logged.error());
   return Origin{std::move(parent), std::move(*name)};

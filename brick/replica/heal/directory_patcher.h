@@ -9,37 +9,55 @@
 
 namespace voldfs::replica {
 
-// Applies steps about entries to the target's directories. The caller then restores their attributes. One thread.
+// Makes the directory entries of a heal's target (the replica that is being brought up to date) equal to the primary's.
+//
+// The primary describes an entry by its name and the inode's key, which identifies the inode on all replicas. If the
+// target already has that inode, under another name or in the Staging folder, the inode is linked or moved into place,
+// so a rename copies no data. Otherwise an empty inode is created, and its content is requested from the primary
+// through HealRecorder. An inode that is in the way goes to Staging.
+//
+// PatchApplier owns one DirectoryPatcher for the whole heal. It calls apply() for each step about a directory, and
+// afterward restores the directory's attributes. Only the heal's thread uses the object.
 class DirectoryPatcher {
  public:
   DirectoryPatcher(Tree& tree, HealRecorder& recorder, QuarantineWriter& quarantine_writer, Staging& staging);
 
+  // Applies a step of the kind kEntry, kDamagedEntry, kListingBegin or kListingEnd to the directory with the key `key`,
+  // which is open as `dir`. kListingEnd removes the names of that part of the directory which the listing did not
+  // mention. It fails with EBADMSG if no listing of this directory has started.
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
-  // The entry at which the last apply() has failed. Empty: the directory itself.
+  // Returns the name at which the last apply() failed. It is empty if the failure was at the directory itself.
   const std::string& failed_name() const { return failed_name_; }
-  // As open_linked(), but a heal never touches what somebody has moved out of the tree. Such an inode loses its key,
-  // and the result is ESTALE, so that a new one is made. With `is_suspect`, any doubt counts as moved out.
+  // Works like open_linked(), but refuses an inode that somebody has moved out of the brick, because a heal must never
+  // change such an inode. The inode is removed from the index and the call fails with ESTALE, so that a new one is
+  // created. With `is_suspect`, a file also counts as moved out if it has several links or no known path.
   Result<LinkedInode> open_in_tree(const InodeKey& key, bool is_suspect = false);
-  // Whether this heal has replaced the inode in that way. Other names in the tree may still lead to the old one.
+  // Returns true if this heal has given up the inode in that way. Other names in the tree may still lead to the old
+  // inode.
   bool has_recreated(const InodeKey& key) const { return recreated_.contains(key); }
 
  private:
+  // Removes a moved-out inode from the index, and adds it to recreated_.
   Result<void> abandon(const InodeKey& key);
+  // Makes `name` lead to `wanted`, or removes the name if `wanted` is empty.
   Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
                          bool is_intact = true);
   Result<void> set_damaged_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
-  // Returns `error` unless it is damage. `wanted`: what the name should lead to, if anything.
+  // If `error` indicates damage, marks the directory as needing fsck, so that the heal can continue. Otherwise returns
+  // `error`. `wanted` is the inode that the name should lead to, if there is one.
   Result<void> leave_to_fsck(Error error, const InodeKey& key, const std::string& name, const InodeKey& wanted);
   Result<void> remove_unlisted(const InodeKey& key, int dir, ListingPart part);
+  // Moves, links or creates the inode `wanted` under a name that is free.
   Result<void> place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted, bool is_suspect);
   Result<void> move_directory(const InodeKey& key, int inode, int dir, const char* name);
   uint64_t fingerprint(std::string_view name) const;
 
-  // Where a directory is that has to leave its place.
+  // The current place of a directory that has to be moved.
   struct Origin {
     unique_fd parent;
     std::string name;
   };
+  // Finds the directory's current place, and logs and requests what the move will change there.
   Result<Origin> prepare_move(const InodeKey& key, int dir);
 
   Tree& tree_;
@@ -47,10 +65,11 @@ class DirectoryPatcher {
   QuarantineWriter& quarantine_writer_;
   Staging& staging_;
   NameChanger names_;
-  const uint64_t seed_;
-  std::set<InodeKey> recreated_;  // at most kReportEntriesMax; the sweep finds the other names of the rest
-  InodeKey listed_dir_;           // a listing may span batches
-  std::vector<uint64_t> listed_;  // the fingerprints of its names so far
+  const uint64_t seed_;  // The random seed of fingerprint().
+  // This set has at most kReportEntriesMax keys. For any further inodes, the next sweep finds the other names.
+  std::set<InodeKey> recreated_;
+  InodeKey listed_dir_;           // The directory whose listing is in progress. A listing may span several batches.
+  std::vector<uint64_t> listed_;  // The fingerprints of the names in that listing so far.
   std::string failed_name_;
 };
 

@@ -17,7 +17,8 @@
 
 namespace voldfs::replica {
 
-// ZFS reads a record, of up to 16 MiB, to change a part of it. So a rotten one at either end of the range goes first.
+// To change a part of a record (of up to 16 MiB), ZFS reads the whole record. So if the change fails, an unreadable
+// record at either end of the range is dropped, and the change is tried again.
 template <class Change>
 Result<void> FilePatcher::change_past_rot(uint64_t begin, uint64_t end, Change change) {
   const Result<void> changed = change();
@@ -25,7 +26,7 @@ Result<void> FilePatcher::change_past_rot(uint64_t begin, uint64_t end, Change c
   return drop_record_if_rotten(begin).and_then([&] { return drop_record_if_rotten(end - 1); }).and_then(change);
 }
 
-// It becomes a hole, and is asked for.
+// If the record at `offset` is unreadable, it becomes a hole, and its data is requested from the primary.
 Result<void> FilePatcher::drop_record_if_rotten(uint64_t offset) {
   struct stat stat {};
   if (::fstat(writable_.get(), &stat) != 0) return fail_errno();
@@ -36,7 +37,7 @@ Result<void> FilePatcher::drop_record_if_rotten(uint64_t offset) {
   if (auto kept = quarantine_writer_.before_clearing(key_, file_, from, to); !kept) return kept;
   if (auto asked = recorder_.will_need({Item::Kind::kData, key_, {}, from, to}); !asked) return asked;
   const int fd = writable_.get();
-  // A punch ends at the file's end, and so would read the last record.
+  // A hole punch stops at the end of the file, so it would read the last record. A truncation does not.
   if (end <= stat.st_size)
     return call_result(::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, begin, end - begin));
   return ::ftruncate(fd, begin) == 0 ? call_result(::ftruncate(fd, stat.st_size)) : fail_errno();
@@ -53,7 +54,8 @@ Result<void> FilePatcher::resize(uint64_t size) {
   const auto resized =
       change_past_rot(std::min(size, present), std::min(size, present) + 1, [&] { return truncate(size); });
   if (resized || resized.error().code != EIO) return resized;
-  // The kernel first reads the last page, and cannot. So that page goes, and is asked for.
+  // The kernel has to read the last page first, and cannot. So that page is cut off too, and requested from the
+  // primary.
   const uint64_t end = std::min(size, present), begin = end / kHealPageBytes * kHealPageBytes;
   return quarantine_writer_.before_clearing(key_, file_, begin, end)
       .and_then([&] {
@@ -93,7 +95,7 @@ Result<void> FilePatcher::clear(const Extent& wanted) {
       return call_result(::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),
                                      static_cast<off_t>(present->end - present->begin)));
     };
-    // Blocks are zeroed in place, because a full disk would not give them back after a punch.
+    // Blocks are zeroed in place, because a full disk might not allocate them again after a hole punch.
     const int preallocate = present->kind == Extent::Kind::kHole ? 0 : FALLOC_FL_ZERO_RANGE;
     const int mode = wanted.kind == Extent::Kind::kHole ? FALLOC_FL_PUNCH_HOLE : preallocate;
     if (auto cleared = change_past_rot(present->begin, present->end, [&] { return allocate(mode); }); !cleared)
@@ -112,7 +114,8 @@ std::vector<uint64_t> FilePatcher::hash(uint64_t begin, uint64_t end) {
   return hashes;
 }
 
-// Empty: the range is a hole, or cannot be read. It is then written anew, which also replaces a bad sector.
+// Returns an empty span if the range is a hole or cannot be read. The range is then rewritten, which also replaces a
+// bad sector.
 std::span<const std::byte> FilePatcher::read(uint64_t begin, uint64_t end) {
   if (next_data(file_.fd.get(), begin).value_or(end) >= end) return {};
   const auto bytes = buffer_.first(end - begin);

@@ -30,7 +30,7 @@ void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, con
   };
   size_t count = 0;
   std::string failed_name;
-  unique_fd rest;  // one entry for all but the first few, so that they do not fill the quarantine
+  unique_fd rest;  // All but the first few names share this directory, so that they do not fill the quarantine.
   const auto make_rest = [&](int folder, const char* id) {
     rest.reset(::mkdirat(folder, id, 0700) == 0 ? ::openat(folder, id, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
     return rest ? Result<void>() : fail_errno();
@@ -46,7 +46,8 @@ void quarantine_foreign_entries(Tree& tree, Quarantine& quarantine, int dir, con
                 : rest   ? Result<void>()
                          : quarantine.keep_foreign(path_of(tree, key), make_rest);
     if (done && !is_alone) done = move(rest.get(), name);
-    if (done || done == fail(ENOENT)) return {};  // ENOENT: its owner, or another thread, has been faster.
+    // ENOENT means that the entry's owner, or another thread, has removed it first.
+    if (done || done == fail(ENOENT)) return {};
     failed_name = name;
     return done;
   });

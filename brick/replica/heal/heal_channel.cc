@@ -24,7 +24,8 @@ void HealChannel::keep_alive() {
   MutexLock lock(mutex_);
   while (!ending_.wait_for(lock, std::chrono::milliseconds(silence_ms_ / 10),
                            [&]() REQUIRES(mutex_) { return is_ending_; })) {
-    if (!link_.send(static_cast<uint16_t>(HealMessage::kAlive), {})) return;  // the owner's next call fails too
+    // If this fails, the owner's next call fails too.
+    if (!link_.send(static_cast<uint16_t>(HealMessage::kAlive), {})) return;
   }
 }
 

@@ -5,16 +5,26 @@
 
 namespace voldfs::replica {
 
-// How a heal runs. Tests make the bounds smaller.
+// The settings of one heal (see heal_source.h), in which the primary brings another replica, the target, up to date.
+// The primary chooses the two flags for each heal. Only tests change the numbers.
 struct HealOptions {
-  int64_t silence_ms = 20'000;               // a peer that sends nothing for so long ends the heal
-  int64_t freeze_ms = 2'000;                 // a last round that takes longer thaws, and is tried again
-  int64_t checkpoint_ms = 30'000;            // between two checkpoints of the target
-  size_t work_max = 65'536;                  // inodes, names and ranges in a work list
-  size_t batch_steps = 2'048;                // in one message
-  uint64_t listing_bytes = size_t{8} << 20;  // a larger directory is compared in several passes
-  bool may_defer = false;                    // file data, to a later heal; see HealHost::defer()
-  bool reads_first = false;  // the target stays as it is unless the primary can read all that the logs name
+  // The heal fails if the other replica sends nothing for this long.
+  int64_t silence_ms = 20'000;
+  // The last round blocks updates for at most this long. If the round takes longer, it is tried again.
+  int64_t freeze_ms = 2'000;
+  // The target syncs and stores its progress at this interval.
+  int64_t checkpoint_ms = 30'000;
+  // The capacity of a WorkList, in inodes, names and ranges.
+  size_t work_max = 65'536;
+  // The maximum number of steps (see PatchStep) in one message.
+  size_t batch_steps = 2'048;
+  // A directory that is larger than this is compared in several passes.
+  uint64_t listing_bytes = size_t{8} << 20;
+  // If this is set, the heal may leave file data to a later heal (see Deferral).
+  bool may_defer = false;
+  // If this is set, the primary first reads everything that the logs list, and changes the target only if that succeeds
+  // (see ReadCheck).
+  bool reads_first = false;
 };
 
 }  // namespace voldfs::replica

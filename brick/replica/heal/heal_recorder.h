@@ -10,31 +10,41 @@
 
 namespace voldfs::replica {
 
-// Logs the target's changes like those of updates, so that an interrupted heal hides no difference. One thread.
+// Logs the changes that a heal makes on its target (the replica that is being brought up to date), in the same Journal
+// as ordinary updates. So an interrupted heal needs no recovery of its own: the next heal finds these changes in the
+// log, and compares them again.
+//
+// The recorder also keeps the list of what the target still needs from the primary, such as the content of a file that
+// it has just created empty. PatchApplier owns the recorder, and the classes that change the tree call it before each
+// change. Only the heal's thread uses the object.
 class HealRecorder {
  public:
-  // `source`: the primary's voter id.
+  // `source` is the primary's voter id. `work_max` is the capacity of needed().
   HealRecorder(Journal& journal, DigestTable& digests, const Id& source, size_t work_max)
       : journal_(journal), digests_(digests), origin_(DigestTable::origin_of(source)), needed_(work_max) {}
 
-  // If a change for this batch needs a sync of the dirty-region log, that sync covers the whole batch.
+  // Announces a batch. If one of its changes requires a sync of the dirty-region log, that sync also covers the
+  // attributes and data of the whole batch.
   void expect(const PatchBatch& batch);
-  // Call before the item changes. Its inode then counts as a copy of the source's.
+  // Call this before the item changes. It may sync the dirty-region log. It also records that the inode is a copy of
+  // the source's, so that a later comparison does not count the two as independent votes.
   Result<void> will_change(const Item& item);
-  // Call before a change that leaves the item unlike the primary's. It is added to needed().
+  // Works like will_change(), for a change that leaves the item different from the primary's. It adds the item to
+  // needed().
   Result<void> will_need(const Item& item);
-  // The same two for a ctime, which is not worth a sync. It moves when the inode gains or loses a name.
+  // These two methods do the same for a ctime, which moves when the inode gains or loses a name. They write only to the
+  // change log, because a ctime is not worth a sync.
   void will_change_ctime(const InodeKey& inode);
   void will_need_ctime(const InodeKey& inode);
-  // What the primary has yet to describe, although its own list may not have it.
+  // Returns what the primary still has to describe, even if the primary's own work list does not contain it.
   WorkList& needed() { return needed_; }
 
  private:
   Journal& journal_;
   DigestTable& digests_;
-  const uint64_t origin_;
-  InodeKey last_copied_;
-  std::vector<Item> expected_;
+  const uint64_t origin_;       // The source's id, as the DigestTable stores it.
+  InodeKey last_copied_;        // The inode whose origin was stored last.
+  std::vector<Item> expected_;  // The items of the batch that expect() has announced.
   WorkList needed_;
 };
 

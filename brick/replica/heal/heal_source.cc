@@ -18,8 +18,9 @@
 namespace voldfs::replica {
 namespace {
 
-// Decides what a heal compares, and when it ends. A round takes what the logs have named since the round before, and
-// what the target asks for in consequence. A round during which the primary is frozen leaves the trees equal.
+// Decides what a heal compares, and when it ends. A round compares what the logs have listed since the previous round,
+// and what the target asks for as a result. A round during which updates are frozen leaves the trees equal. In this
+// class, a sweep is a walk that compares all inodes from some key on entirely.
 class HealRounds {
  public:
   HealRounds(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, HealHost& host, HealProgress& progress,
@@ -36,7 +37,8 @@ class HealRounds {
         pipeline_(
             channel_, progress, options.batch_steps, [this](const Region& region) { add_wanted(region); },
             [this] {
-              if (slowdown_us_ == 0) host_.pace();  // a heal that cannot keep up with the writers does not rest
+              // A heal that cannot keep up with the writers is not throttled.
+              if (slowdown_us_ == 0) host_.pace();
             }),
         damage_(tree, quarantine, host, channel_, pipeline_, link.features()),
         maker_(tree, journal, pipeline_, damage_, deferral_, progress, options.listing_bytes, link.features()) {}
@@ -86,9 +88,9 @@ class HealRounds {
     return has_more.map([&](bool more) { has_target_log_ = more; });
   }
 
-  // Goes through the work of the first round, and leaves it to be done.
+  // Reads everything that the first round will read, and then restores the work list for that round.
   Result<void> read_first() {
-    while (has_target_log_) {  // it is sent only once
+    while (has_target_log_) {  // The target sends its log only once, so all of it is loaded first.
       if (auto loaded = load_slice(cursor_.block); !loaded) return loaded;
     }
     auto before = std::tuple(work_, cursor_, sweep_start_);
@@ -131,7 +133,7 @@ class HealRounds {
 
   Result<bool> try_to_finish() {
     if (!deferral_.is_worth_it()) deferral_.cancel(work_);
-    // A round beforehand leaves little of the mapped files to send, and brings them into the caches.
+    // An extra round before the freeze leaves little of the mapped files to send, and brings them into the caches.
     auto done = add_mapped_files().and_then([&] { return run_round(host_.settled_position()); });
     if (!done) return fail(done.error());
     TimedFreeze freeze(host_, options_.freeze_ms);
@@ -149,7 +151,7 @@ class HealRounds {
       is_name_search_due_ = true;
       return false;
     }
-    CHECK(!has_target_log_);  // the trees differ in what either log names
+    CHECK(!has_target_log_);  // The trees may differ in anything that either log lists.
     VarintWriter request;
     request.position(*position);
     if (!deferral_.files().empty()) {
@@ -162,18 +164,19 @@ class HealRounds {
     return true;
   }
 
-  // `since`: a position that the log has reached, or nothing in a frozen round.
+  // `since` is a position that the log has reached. It is empty if updates are frozen during this round.
   Result<void> run_round(const std::optional<Position>& since) {
     ++progress_.round;
     const uint64_t end_block = journal_.changes().seal();
-    // Long logs are taken in slices. A sweep waits for the last of them, because it makes their items unnecessary.
+    // A long log is processed in slices. A sweep waits for the last slice, because it covers the items of all slices.
     for (bool is_last = false; !is_last;) {
-      if (work_.is_half_full()) sweep_start_ = kEndOfKeys;  // what waits with the sweep leaves no room
+      // If the work that waits for the sweep leaves no space for the next slice, the sweep cannot wait any longer.
+      if (work_.is_half_full()) sweep_start_ = kEndOfKeys;
       if (auto loaded = load_slice(end_block); !loaded) return loaded;
       is_last = !has_target_log_ && cursor_.block >= end_block;
       const InodeKey limit = is_last ? kEndOfKeys : sweep_start_;
       for (;;) {
-        const auto finished = work_off(limit, since ? checkpointed_ms_ + options_.checkpoint_ms : INT64_MAX);
+        const auto finished = heal_listed(limit, since ? checkpointed_ms_ + options_.checkpoint_ms : INT64_MAX);
         if (!finished) return fail(finished.error());
         if (*finished) break;
         if (auto saved = checkpoint(is_last && progress_.is_full && sweep_start_ != kEndOfKeys ? since : std::nullopt);
@@ -189,17 +192,17 @@ class HealRounds {
 
   Result<void> compare_directories() {
     return maker_.describe_all_directories()
-        .and_then([&] { return work_off(kEndOfKeys, INT64_MAX); })
+        .and_then([&] { return heal_listed(kEndOfKeys, INT64_MAX); })
         .and_then([&](bool) { return retry_postponed(); });
   }
 
-  // The target postpones what does not fit on its disk, because the rest of the round may make room.
+  // The target postpones changes that do not fit on its disk, because the rest of the round may free space.
   Result<void> retry_postponed() {
     for (;;) {
       const auto has_more = pipeline_.ask(HealMessage::kRetry);
       if (!has_more) return fail(has_more.error());
       if (!*has_more) return {};
-      if (const auto done = work_off(kEndOfKeys, INT64_MAX); !done) return fail(done.error());
+      if (const auto done = heal_listed(kEndOfKeys, INT64_MAX); !done) return fail(done.error());
     }
   }
 
@@ -237,8 +240,9 @@ class HealRounds {
     return work_.close_gaps(blocks_left * kBytesPerLogBlock / work_.size());
   }
 
-  // Heals the listed inodes before `limit`, and those that the target then asks for. False: the time is over.
-  Result<bool> work_off(const InodeKey& limit, int64_t deadline_ms) {
+  // Heals the listed inodes before `limit`, and the inodes that the target then asks for. Returns false if the deadline
+  // has passed first.
+  Result<bool> heal_listed(const InodeKey& limit, int64_t deadline_ms) {
     progress_.items_left = work_.count_inodes(tree_);
     for (;;) {
       const auto next = work_.take(tree_, limit);
@@ -256,7 +260,7 @@ class HealRounds {
     }
   }
 
-  // Afterwards the work list has all that the target still needs.
+  // Collects the target's requests, until the work list has everything that the target still needs.
   Result<void> collect() {
     for (;;) {
       const auto has_more = maker_.settle().and_then([&] { return pipeline_.ask(HealMessage::kCollect); });
@@ -268,12 +272,12 @@ class HealRounds {
     }
   }
 
-  // With `since`, the target also stores a bookmark.
+  // Makes the target take a checkpoint. If `since` is set, the target also stores a bookmark.
   Result<void> checkpoint(const std::optional<Position>& since) {
     std::optional<Bookmark> bookmark;
     if (since) {
       sweep_start_ = std::min(std::max(work_.first_key(), sweep_start_), tree_.next_key());
-      if (const auto done = work_off(sweep_start_, INT64_MAX); !done) return fail(done.error());
+      if (const auto done = heal_listed(sweep_start_, INT64_MAX); !done) return fail(done.error());
       bookmark = {sweep_start_, *since, host_.settled_position()};
     }
     const auto saved = pipeline_.ask(HealMessage::kCheckpoint, VarintWriter().bookmark(bookmark));
@@ -281,7 +285,7 @@ class HealRounds {
     return saved.map([](bool) {});
   }
 
-  // After its log, the target reports only what it has left incomplete.
+  // Adds a region that the target has reported. After its log, the target reports only what it has left incomplete.
   void add_wanted(const Region& region) {
     if (has_target_log_) damage_.note_of_target(region);
     else damage_.note_changed(region);
@@ -293,9 +297,10 @@ class HealRounds {
     if (region.limit == kEndOfKeys) {
       if (region.kind == Region::Kind::kWhole) sweep_start_ = std::min(sweep_start_, region.inode);
       if (sweep_start_ <= store::kRootKey) progress_.is_full = true;
-      if (progress_.is_full) deferral_.cancel(work_);  // a bookmark says that all before it is equal
+      // A full heal defers nothing, because a bookmark says that all inodes before it are equal.
+      if (progress_.is_full) deferral_.cancel(work_);
     }
-    // Inodes that are made from now on are in the log. A sweep that included them might never end.
+    // Inodes that are created from now on will be in the log. A sweep that included them might never end.
     if (region.is_key_range()) region.limit = std::min(region.limit, tree_.next_key());
     work_.add(region);
   }
@@ -337,16 +342,16 @@ class HealRounds {
   SourceDamage damage_;
   PatchMaker maker_;
 
-  ChangeLog::Cursor cursor_;           // in our log
-  bool has_target_log_ = true;         // there is more to read of it
-  bool is_reading_log_ = false;        // so what the target reports is no request
-  InodeKey sweep_start_ = kEndOfKeys;  // this round compares all inodes from here on entirely
-  uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
+  ChangeLog::Cursor cursor_;           // The next block to read in the primary's change log.
+  bool has_target_log_ = true;         // More of the target's log remains to be read.
+  bool is_reading_log_ = false;        // The regions that the target reports now are log records, not requests.
+  InodeKey sweep_start_ = kEndOfKeys;  // This round compares all inodes from this key on entirely.
+  uint64_t nameless_ = 0;              // The number of inodes that have a name here, and none on the target.
   bool has_searched_names_ = false, is_name_search_due_ = false;
-  uint64_t logged_changes_left_ = 0;  // to be sent; none while the target must stay as it is
-  int64_t unit_cost_us_ = 0;          // what an inode, an entry or a block has taken in the last ordinary round
+  uint64_t logged_changes_left_ = 0;  // How many more may be sent. It is 0 while the target must stay unchanged.
+  int64_t unit_cost_us_ = 0;          // The time for one inode, entry or block in the last ordinary round.
   int64_t slowdown_us_ = 0;
-  bool is_slowdown_exhausted_ = false;  // even the longest delay has not let the rounds shrink
+  bool is_slowdown_exhausted_ = false;  // Even the longest delay has not made the rounds shrink.
   int64_t checkpointed_ms_ = boottime_ms();
 };
 

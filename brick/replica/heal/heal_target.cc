@@ -52,7 +52,8 @@ class HealTarget {
     if (changes && !std::exchange(is_changing_, true)) {
       if (auto begun = journal_.begin_heal().and_then([&] { return applier_.open(); }); !begun) return begun;
     }
-    CHECK(!changes || journal_.state().condition == Condition::kUnusable);  // a half-healed copy is never elected
+    // A partly healed copy must never be elected.
+    CHECK(!changes || journal_.state().condition == Condition::kUnusable);
     const auto report = answer(request);
     return report ? channel_.send(HealMessage::kReply, report->encode().bytes()) : fail(report.error());
   }
@@ -95,7 +96,7 @@ class HealTarget {
     return read_log();
   }
 
-  // Every heal repairs the marked inodes, and so may close their disputes.
+  // Adds the marked inodes to the report. Every heal repairs them, so that it may close their quarantine entries.
   HealReport with_marked(HealReport report) const {
     for (const QuarantineEntry& entry : quarantine_.unrepaired_entries()) {
       if (entry.mark != Mark::kTied && !entry.needs_fsck && !entry.inode.is_none())
@@ -155,7 +156,7 @@ class HealTarget {
   PatchApplier applier_;
   bool has_begun_ = false, is_changing_ = false, has_finished_ = false;
   ChangeLog::Cursor cursor_;
-  uint64_t end_block_ = 0;  // of our log when the heal began
+  uint64_t end_block_ = 0;  // The end of this replica's change log when the heal started.
 };
 
 }  // namespace

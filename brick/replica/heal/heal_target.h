@@ -8,8 +8,14 @@
 
 namespace voldfs::replica {
 
-// The other end of heal(). Nothing else may change the tree meanwhile. The replica is kUnusable from before the first
-// change, and kExact after a success.
+// Runs the target's side of a heal, in which the primary makes this replica's tree (its copy of the files) equal to its
+// own. heal_source.h has the primary's side and an overview. Secondary calls this function when the primary opens a
+// link for a heal. It answers the primary's requests on the calling thread until the heal ends, and nothing else may
+// change the tree meanwhile.
+//
+// Before the first change, the journal's condition becomes kUnusable, so that a partly healed replica is never elected
+// as primary. After a successful heal, the condition is kExact. On failure, the result is a sentence for the
+// administrator, and the next heal continues from what the journal has recorded.
 Explained<void> serve_heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
                            const HealOptions& options = {});
 

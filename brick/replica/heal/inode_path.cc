@@ -17,7 +17,7 @@ namespace {
 // A btrfs snapshot inside the brick repeats the brick's inode numbers, but has a device number of its own.
 using InodeAddress = std::pair<dev_t, ino_t>;
 
-// Zeros: there is none.
+// Returns zeros if there is no such inode.
 InodeAddress inode_address_at(int dir, const std::string& path) {
   struct stat status {};
   if (::fstatat(dir, path.c_str(), &status, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) return {};

@@ -13,14 +13,22 @@
 
 namespace voldfs::replica {
 
-// The names and bytes that the primary's log has exact records of. Their loss in a heal is the work of an update.
-// When it is full, further records explain nothing. One thread.
+// The names and byte ranges that clients are known to have changed, according to the primary's change log.
+//
+// A heal overwrites a replica with the primary's copy. If a client's update has removed a name or replaced some bytes,
+// the replica's version is simply outdated, and may be destroyed. Any other difference may be damage on the primary. So
+// the primary sends its log records to the replica, where QuarantineWriter collects them in this class, and saves
+// whatever they do not account for.
+//
+// Once the set has `size_max` names and ranges, it ignores further records. That errs on the safe side, because more is
+// saved. Only the heal's thread uses the object.
 class LoggedChanges {
  public:
   explicit LoggedChanges(size_t size_max) : size_max_(size_max) {}
 
-  // A record of attributes explains no loss, nor does what a crash has left: a range of keys, or whole dirty regions of
-  // data.
+  // Returns true if the record proves that an update changed this name or these bytes. A record of attributes does not.
+  // Nor do the coarse records that a crash leaves in the log: ranges of inode keys, and byte ranges that consist of
+  // whole dirty regions.
   static bool is_exact(const Region& region) {
     const bool may_be_dirty_region =
         region.begin % kDirtyDataBytes == 0 && (region.end % kDirtyDataBytes == 0 || region.end == Item::kToEnd);
@@ -40,8 +48,10 @@ class LoggedChanges {
     size_ += bytes.size();
   }
 
+  // Returns true if an update has changed this entry of the directory.
   bool has_name(const InodeKey& dir, const char* name) const { return names_.contains({dir, name}); }
 
+  // Returns the parts of the bytes [begin, end) of the file that no known update has changed.
   RangeSet<uint64_t> unexplained(const InodeKey& file, uint64_t begin, uint64_t end) const {
     static const RangeSet<uint64_t> none;
     const auto found = bytes_.find(file);

@@ -46,7 +46,7 @@ Result<void> NameChanger::force(std::initializer_list<int> inodes, const Change&
 
 Result<void> NameChanger::run_unprotected(std::span<const int> inodes, const Change& change) {
   if (inodes.empty()) return change();
-  // A kill would leave the flags lifted.
+  // The change is logged first, because a kill would leave the flags cleared.
   const auto key = tree_.key_of(inodes.front());
   if (!key && key.error().code != ENODATA) return fail(key.error());
   if (auto logged = key ? recorder_.will_change({Item::Kind::kAttributes, *key}) : Result<void>(); !logged)

@@ -53,7 +53,7 @@ Result<HealReport> PatchApplier::apply(const PatchBatch& batch) {
     }
   }
   report.nameless = staging_.take_recent();
-  // Most of what is needed comes without asking, so it is reported as late as possible.
+  // The primary sends most of what is needed without being asked, so the list is reported as late as possible.
   if (recorder_.needed().is_half_full()) report.regions = recorder_.needed().take_regions(kReportEntriesMax);
   return report;
 }
@@ -94,7 +94,8 @@ Result<void> PatchApplier::skip(const InodeKey& key, bool has_changed) {
 
 Result<void> PatchApplier::finish() {
   if (recorder_.needed().size() > 0 || postponed_.size() > 0) return fail(EPROTO);
-  // No name has brought these. They may lie below a directory that cannot be read, and be outdated after its repair.
+  // No name has led to these inodes. They may be located below a directory that cannot be read, and would be outdated
+  // after its repair.
   const bool needs_fsck = std::ranges::any_of(quarantine_.unrepaired_entries(), &QuarantineEntry::needs_fsck);
   for (const InodeKey& key : needs_fsck ? unknown_ : std::set<InodeKey>())
     if (auto marked = quarantine_writer_.leave_to_fsck(key, path_of(tree_, key), Mark::kWithheld); !marked)
@@ -106,6 +107,7 @@ std::string PatchApplier::failed_path() const {
   if (failed_.inode.is_none()) return "/.voldfs/replica";
   if (const auto entry = quarantine_.find_open(failed_.inode); entry && !entry->path.empty())
     return path_below(entry->path, failed_.name);  // it may be staged
+  // The inode may be staged, so the entry's path is used.
   return path_below(path_of(tree_, failed_.inode), failed_.name);
 }
 
@@ -117,14 +119,14 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
       return marked;
   }
   if (!inode || identity_of(patch.key, inode->state) != identity_of(patch.key, patch.state)) {
-    // It is made when one of its names comes, and is then asked for.
+    // The inode is created when one of its names arrives, and its content is requested then.
     if (unknown_.size() < kReportEntriesMax && !quarantine_.needs_fsck(patch.key)) unknown_.insert(patch.key);
     for (const PatchStep& step : patch.steps) {
       if (step.kind == PatchStep::Kind::kCompare) report.hashes.emplace_back();
     }
     return {};
   }
-  // A new inode that still lacks names makes the primary search all directories for them.
+  // If a recreated inode is still missing names, reporting it makes the primary search all directories for them.
   if (directories_.has_recreated(patch.key) && inode->state.stat.links < patch.state.stat.links)
     unknown_.insert(patch.key);
   else unknown_.erase(patch.key);
@@ -132,26 +134,28 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   const auto begins_listing = [](const PatchStep& step) {
     return step.kind == PatchStep::Kind::kListingBegin && step.part.number == 0;
   };
-  if (std::ranges::any_of(patch.steps, begins_listing))  // before the directory's change is in flight
+  // This must happen before the directory's own change is in flight.
+  if (std::ranges::any_of(patch.steps, begins_listing))
     quarantine_foreign_entries(tree_, quarantine_, inode->fd.get(), patch.key, /*is_past_first_heal=*/true);
   const CtimeTable::Change noted(tree_.ctimes(), inode->fd.get(), patch.key);
   if (auto told = quarantine_writer_.before_attributes(patch.key, *inode, patch.state); !told) return told;
   if (journal_.has_failed_sync() || quarantine_.mark_of(patch.key) != Mark::kNone)
-    ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
+    ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // Compare what is on the disk, not in the cache.
   FilePatcher file(tree_, recorder_, quarantine_writer_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
-  if (!patched || patch.key == store::kDotKey) return patched;  // whose attributes are each replica's own
+  // The attributes of .voldfs are each replica's own.
+  if (!patched || patch.key == store::kDotKey) return patched;
   return change_or_postpone({Item::Kind::kAttributes, patch.key}, [&] {
     const auto written = patch_attributes(patch, *inode, file.has_changed());
     return written && patch.ctime ? patch_ctime(inode->fd.get(), {patch.key, *patch.ctime}) : written;
   });
 }
 
-// Updates the list of what is needed.
+// Removes what the patch supplies from the list of what is needed, and adds the data by which the file grows.
 void PatchApplier::mark_done(const Patch& patch, uint64_t present_size) {
   const uint64_t size = patch.state.stat.size;
-  // The range is open, so that one answer catches up with a file that keeps growing.
+  // The range has no end, so that one answer catches up with a file that keeps growing.
   if (size > present_size) recorder_.needed().add({Region::Kind::kData, patch.key, {}, {}, present_size, Item::kToEnd});
   recorder_.needed().mark_done(patch.key, [&](InodeWork& needed) {
     for (const PatchStep& step : patch.steps) {
@@ -195,7 +199,7 @@ Result<void> PatchApplier::patch_directory(const Patch& patch, int dir) {
 
 Result<void> PatchApplier::patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged) {
   if (!is_logged) {
-    const auto stat = read_stat(inode.fd.get());  // a change of entries has moved the mtime
+    const auto stat = read_stat(inode.fd.get());  // A change of entries may have moved the mtime.
     if (!stat) return fail(stat.error());
     if (stat->mtime == patch.state.stat.mtime && first_difference(inode.state, patch.state).empty()) return {};
     if (auto logged = recorder_.will_change({Item::Kind::kAttributes, patch.key}); !logged) return logged;
@@ -211,7 +215,8 @@ Result<void> PatchApplier::patch_ctime(int fd, const InodeCtime& wanted) {
   return tree_.ctimes().note(fd, wanted);
 }
 
-// Removals later in the round may make room, or lower a link count. The second try may use the reserve, and is final.
+// Removals later in the round may free space, or lower a link count. The second attempt may use the reserve, and is
+// final.
 Result<void> PatchApplier::change_or_postpone(const Item& item, const SecondaryReserve::Change& change) {
   if (is_retrying_) return reserve_.run(SecondaryReserve::Purpose::kUpkeep, change);
   if (auto done = change(); done || !(store::is_full(done.error()) || done.error().code == EMLINK)) return done;

@@ -72,6 +72,7 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
   if (!copying || *copying == SourceDamage::Copying::kSkipped) return copying.map([](auto) {});
   if (journal_.has_failed_sync())
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
+  // Send what is on the disk, not in the cache.
   const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
   encode_state(inode->state, subject->state);
   if (link_features_ & kLinkCtimes) {
@@ -118,11 +119,11 @@ Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* 
   if (!inode && failed_.is_none()) failed_name_ = name;
   if (!inode) return fail(inode.error());
   if (inode->key.is_none()) *inode = {};
-  // An inode whose index record could not be restored would pass for removed, and stay empty on the target.
+  // An inode whose index record could not be restored would look removed, and would stay empty on the target.
   const auto is_unindexed = [&] { return tree_.open_inode(inode->key, O_PATH) == fail(ESTALE); };
   if (!inode->key.is_none() && is_unindexed() && tree_.key_at(fd, name) == inode->key && is_unindexed())
     return fail(EUCLEAN);
-  // An old inode may only just have got its key, and a power loss can take that like a new name.
+  // An old inode may have received its key just now, and a power loss can undo that as it can undo a new name.
   if (journal_.is_new(inode->key)) {
     const Item entry{Item::Kind::kEntry, dir->key};
     if (auto covered = journal_.cover({&entry, 1}); !covered) return covered;
@@ -132,7 +133,7 @@ Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* 
   return pipeline_.add(dir, {.kind = kind, .name = name, .inode = std::move(*inode)});
 }
 
-// Its key cannot be read either, so the target gets one that no inode has.
+// The inode's key cannot be read either, so the target gets a new key that no inode has.
 Result<void> PatchMaker::describe_unreadable_entry(const Subject& dir, const char* name, Error error) {
   return damage_.mark({Item::Kind::kEntry, dir->key, name}, error)
       .and_then([&] { return tree_.take_key(); })
@@ -170,7 +171,7 @@ Result<void> PatchMaker::describe_extent(const Subject& file, int fd, const Exte
     if (!data) return damage_.skip({Item::Kind::kData, file->key, {}, begin, end}, data.error());
     return pipeline_.add(file, {kData, begin, end, *data});
   }
-  // Our disk reads the range while the target's does.
+  // Let the primary's disk read the range while the target's disk does.
   ::posix_fadvise(fd, static_cast<off_t>(begin), static_cast<off_t>(end - begin), POSIX_FADV_WILLNEED);
   return pipeline_.add(file, {kCompare, begin, end});
 }
@@ -203,7 +204,7 @@ Result<void> PatchMaker::send_differences(const PatchPipeline::Comparison& compa
   return {};
 }
 
-// The result is valid until the next call. What a file has lost by a truncation meanwhile reads as zeros.
+// The result is valid until the next call. Bytes that a concurrent truncation has removed read as zeros.
 Result<std::span<const std::byte>> PatchMaker::read(int fd, uint64_t begin, uint64_t end) {
   const auto bytes = std::span(buffer_).first(end - begin);
   const auto count = pread_fully(fd, bytes, begin);

@@ -15,7 +15,7 @@ PatchPipeline::PatchPipeline(HealChannel& channel, HealProgress& progress, size_
       pace_(std::move(pace)) {}
 
 Result<void> PatchPipeline::select(const std::shared_ptr<const Subject>& subject) {
-  if (auto room = send_batch_if_full(); !room || open_.subject == subject) return room;
+  if (auto sent = send_batch_if_full(); !sent || open_.subject == subject) return sent;
   open_.subject = subject;
   append({.kind = PatchStep::Kind::kInode, .data = subject->state, .inode = {subject->key}});
   return {};
@@ -97,7 +97,7 @@ Result<bool> PatchPipeline::receive_report(std::vector<Comparison> asked) {
     compared_.push_back(std::move(comparison));
   }
   for (const Region& region : report->regions) wanted_(region);
-  // The target repeats at each kCollect what is dropped here.
+  // Keys that are dropped here are not lost, because the target repeats them at each kCollect.
   if (nameless_.size() < kReportEntriesMax) {
     nameless_.insert(nameless_.end(), report->nameless.begin(), report->nameless.end());
   }

@@ -12,51 +12,62 @@
 
 namespace voldfs::replica {
 
-// Gathers steps into batches, and fills the next batch while the target applies the last. One thread.
+// Sends the steps of a heal (the primary's statements about its inodes, see PatchStep) to the target replica in
+// batches, and collects the target's replies. While the target applies one batch, the primary fills the next, so that
+// both disks work at the same time. At most one batch is unanswered.
+//
+// heal() creates one pipeline. PatchMaker and SourceDamage add steps, and take the answers out when has_answers() is
+// true. A method that adds a step may first have to send a full batch, so it can block and can fail with the channel's
+// error. All other requests go through ask(), which keeps them in order with the steps. Only the heal's thread uses the
+// object.
 class PatchPipeline {
  public:
-  // An inode as the primary has read it. Each batch with steps about it repeats this.
+  // The inode that a step is about, with its encoded attributes as the primary has read them. Every batch that has
+  // steps about the inode repeats the attributes, so that the target can apply each batch on its own.
   struct Subject {
     InodeKey key;
     std::vector<std::byte> state{};
   };
-  // A kCompare with the target's answer.
+  // A kCompare step for the bytes [begin, end), together with the block hashes that the target has returned.
   struct Comparison {
     std::shared_ptr<const Subject> file;
     uint64_t begin = 0, end = 0;
     std::vector<uint64_t> hashes{};
   };
 
-  // `wanted` gets each region that the target reports. `pace` is called before each step.
+  // `batch_steps` is the maximum number of steps in a batch. `wanted` is called with each region that the target
+  // reports. `pace` is called before each step, and may sleep to throttle the heal.
   PatchPipeline(HealChannel& channel, HealProgress& progress, size_t batch_steps,
                 std::function<void(const Region&)> wanted, std::function<void()> pace);
 
-  // Sends the inode's attributes, unless the last step was about it.
+  // Adds a step with the inode's attributes, unless the current batch has already selected this subject.
   Result<void> select(const std::shared_ptr<const Subject>& subject);
+  // Selects the inode, and adds a step about it.
   Result<void> add(const std::shared_ptr<const Subject>& subject, const PatchStep& step);
-  // For a step that has only a key.
+  // Adds a step that consists only of a key, such as kGone.
   Result<void> add(PatchStep::Kind kind, const InodeKey& key);
   Result<void> add_logged_change(const Region& region);
-  // Waits until the target has applied all steps.
+  // Sends the current batch, and waits until the target has applied all steps.
   Result<void> drain();
-  // Any other request, after all steps. Returns HealReport::has_more.
+  // Drains the pipeline, sends a request of another type, and waits for the reply. Returns HealReport::has_more.
   Result<bool> ask(HealMessage type, const VarintWriter& payload = {});
 
-  // What the target has answered so far.
+  // Returns true if take_comparison() or take_nameless() has something to return.
   bool has_answers() const { return !compared_.empty() || !nameless_.empty(); }
   std::optional<Comparison> take_comparison();
-  // For reads that add no step.
+  // Throttles the heal before a read that may add no step.
   void pace() { pace_(); }
+  // Removes and returns the inodes that the target has reported in HealReport::nameless.
   std::vector<InodeKey> take_nameless() { return std::exchange(nameless_, {}); }
 
-  // Of all steps so far, in inodes, entries and blocks.
+  // Returns the amount of work in all steps so far, counted in inodes, entries and blocks.
   uint64_t cost() const { return cost_; }
 
  private:
   struct Batch {
-    std::shared_ptr<const Subject> subject;  // of the last step
+    std::shared_ptr<const Subject> subject;  // The inode that was selected last.
     size_t steps = 0;
-    uint64_t hashed_bytes = 0;
+    uint64_t hashed_bytes = 0;  // The amount of data that the kCompare steps ask about.
     std::vector<Comparison> comparisons;
   };
 
@@ -71,9 +82,9 @@ class PatchPipeline {
   const size_t batch_steps_;
   const std::function<void(const Region&)> wanted_;
   const std::function<void()> pace_;
-  VarintWriter encoded_;  // of open_
-  Batch open_;
-  Batch sent_;  // without steps: it is answered
+  VarintWriter encoded_;  // The encoded steps of open_.
+  Batch open_;            // The batch that is being filled.
+  Batch sent_;            // The batch that awaits its reply. If it has no steps, no reply is due.
   std::deque<Comparison> compared_;
   std::vector<InodeKey> nameless_;
   uint64_t cost_ = 0;

@@ -23,10 +23,11 @@
 namespace voldfs::replica {
 namespace {
 
-// The kind is in the name, so that it outlasts a description which a power loss has torn. The first sorts first.
+// The kind is a part of the name, so that it survives a description that a power loss has torn. Disputed entries sort
+// first.
 constexpr std::string_view kDisputedPrefix = "disputed-", kUnexplainedPrefix = "unexplained-";
 constexpr std::string_view kDescriptionSuffix = ".json";
-// Releases before 0.5.0 store no flags, and search the reason for these very sentences.
+// Releases before 0.5.0 store no flags, and search the reason for exactly these sentences.
 constexpr std::string_view kMayBeLastCopy = " What is kept may be the only sound copy.",
                            kRemoved = " The heal removed this file.";
 
@@ -66,7 +67,8 @@ void measure_content(int folder, QuarantineEntry& entry) {
 Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id) {
   QuarantineEntry entry{.id = id, .is_disputed = id.starts_with(kDisputedPrefix)};
   const auto text = store::read_small_file(folder, (id + std::string(kDescriptionSuffix)).c_str());
-  if (!text && text.error().code != ENOENT && entry.is_disputed) return fail(text.error());  // it may withhold a file
+  // The unreadable description of a disputed entry may withhold a file, so it must not be ignored.
+  if (!text && text.error().code != ENOENT && entry.is_disputed) return fail(text.error());
   const nlohmann::json about = parse_json_or_null(text.value_or(""), kSmallJson);
   try {
     about.at("path").get_to(entry.path);
@@ -88,7 +90,7 @@ Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id)
   return entry;
 }
 
-// Also of an immutable file.
+// Removes a file or a directory tree, even if the file is immutable.
 Result<void> unlink_if_present(int folder, const std::string& name) {
   const unique_fd file(::openat(folder, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   if (!file) return errno == ENOENT ? Result<void>() : fail_errno();
@@ -180,7 +182,7 @@ Result<void> Quarantine::close_entries(const std::function<bool(const Quarantine
       if (!is_settled(entry)) continue;
       entry.is_open = false;
       if (entry.is_disputed) unrepaired.push_back(std::move(entry));
-      else remember(entry);  // on the disk it counts as closed anyway
+      else remember(entry);  // An unexplained entry counts as closed on the disk anyway.
     }
   }
   Result<void> closed;
@@ -205,7 +207,7 @@ Result<void> Quarantine::keep_foreign(const std::string& path,
   return {};
 }
 
-// If the disk is full, the entry holds until the process ends.
+// If the disk is full, the entry exists only in memory, until the process ends.
 void Quarantine::note_dropped(const std::string& path) {
   if (summary().dropped) return;
   QuarantineEntry entry{.path = path.empty() ? "?" : path};
@@ -219,14 +221,15 @@ void Quarantine::note_dropped(const std::string& path) {
 void Quarantine::trim() {
   if (summary().unexplained.entries == 0) return;
   for (const QuarantineEntry& entry : list(std::string(kUnexplainedPrefix), kTrimmedAtOnceMax)) {
-    if (has_space(false, summary().unexplained)) return;  // Half of the room is left to the next heal.
+    // Stop when as much again would fit, which leaves half of the space to the next heal.
+    if (has_space(false, summary().unexplained)) return;
     if (entry.reason.is_dropped || entry.is_open) continue;
     note_dropped(entry.path);
     const auto discarded = discard(entry.id);
     if (discarded || discarded.error().code == EBUSY || discarded.error().code == ENOENT) continue;
     spdlog::warn("quarantine_entry_stays id={} error={}", entry.id, discarded.error().code);
     const MutexLock lock(mutex_);
-    forget(entry.id);  // until the next start, so that it holds up no other
+    forget(entry.id);  // The entry is ignored until the next start, so that it does not block the others.
   }
 }
 
@@ -267,14 +270,14 @@ bool Quarantine::needs_fsck(const InodeKey& inode) const {
 
 Result<void> Quarantine::raise(QuarantineEntry wanted) {
   const MutexLock raising(raising_mutex_);
-  // No server starts without these two.
+  // The root and .voldfs are never withheld, because no brick server starts without them.
   if (wanted.inode <= store::kDotKey) wanted.mark = std::min(wanted.mark, Mark::kDamaged);
   wanted.is_disputed = wanted.is_open = true;
   if (auto known = find_open(wanted.inode, wanted.name); known && known->is_disputed) {
-    const bool is_graver = wanted.mark > known->mark || (wanted.needs_fsck && !known->needs_fsck);
+    const bool is_more_severe = wanted.mark > known->mark || (wanted.needs_fsck && !known->needs_fsck);
     const bool finds_path = !known->path.starts_with('/') && wanted.path.starts_with('/');
-    if (!is_graver && !finds_path) return {};
-    if (is_graver && !known->needs_fsck)
+    if (!is_more_severe && !finds_path) return {};
+    if (is_more_severe && !known->needs_fsck)
       known->reason = known->may_be_last_copy() ? as_last_copy(wanted.reason) : wanted.reason;
     if (finds_path) known->path = wanted.path;
     known->mark = std::max(known->mark, wanted.mark);
@@ -332,7 +335,8 @@ Quarantine::Summary Quarantine::summary() const {
 }
 
 void Quarantine::remember(const QuarantineEntry& entry) {
-  if (entry.is_open && entry.is_disputed) ++unrepaired_;  // first, so that a replaced one never counts as none
+  // The count rises first, so that has_unrepaired() is never false while an entry is being replaced.
+  if (entry.is_open && entry.is_disputed) ++unrepaired_;
   forget(entry.id);
   entries_.emplace(entry.id, entry);
   if (entry.is_open) open_.emplace(entry.inode, entry.id);

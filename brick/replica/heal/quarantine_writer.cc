@@ -36,7 +36,8 @@ constexpr const char* kOutOfBandSourceReason =
 constexpr const char* kMountedOnReason =
     "Something is mounted on an entry of this directory in the brick. Unmount it, and restart this replica.";
 
-// Users' files lie in .voldfs only while they are parked, staged, or kept for a snapshot.
+// Returns true for the brick's own files. Users' files are located in .voldfs only while they are parked, staged, or
+// kept for a snapshot.
 bool is_bookkeeping(const std::string& path) {
   return path.starts_with("/.voldfs/") && !path.starts_with("/.voldfs/parked/") &&
          !path.starts_with("/.voldfs/replica/") && !path.ends_with(".gone");
@@ -44,7 +45,7 @@ bool is_bookkeeping(const std::string& path) {
 
 uint64_t allocated_bytes(const struct stat& status) { return static_cast<uint64_t>(status.st_blocks) * S_BLKSIZE; }
 
-// The ranges with data that `to` does not have yet.
+// Returns the ranges in which `from` has data and `to` has none yet.
 Result<RangeSet<uint64_t>> ranges_to_copy(int from, int to, uint64_t begin, uint64_t end) {
   RangeSet<uint64_t> ranges;
   for (const int fd : {from, to}) {
@@ -61,7 +62,7 @@ Result<RangeSet<uint64_t>> ranges_to_copy(int from, int to, uint64_t begin, uint
   return ranges;
 }
 
-// What the disk cannot read is lost already, and stays a hole.
+// Data that the disk cannot read is already lost, and stays a hole in the copy.
 Result<void> copy_readable(int from, int to, uint64_t begin, uint64_t end) {
   std::vector<std::byte> buffer(std::min(end - begin, kHealBlockBytes));
   for (uint64_t offset = begin; offset < end; offset += buffer.size()) {
@@ -95,7 +96,8 @@ void mark_damaged(const Tree& tree, Quarantine& quarantine, std::span<const Item
   const std::vector<std::string> paths = paths_of(tree, keys);
   const bool has_users_file = !std::ranges::all_of(paths, is_bookkeeping);
   for (size_t i = 0; i < items.size(); ++i) {
-    if (has_users_file && is_bookkeeping(paths[i])) continue;  // such as the source of a new directory's rename
+    // This skips, for example, the temporary name from which a new directory is renamed.
+    if (has_users_file && is_bookkeeping(paths[i])) continue;
     QuarantineEntry entry{.reason = reason, .inode = keys[i]};
     entry.name = escape_invalid_utf8(items[i].name);
     entry.path = path_below(paths[i], entry.name);
@@ -111,7 +113,7 @@ void mark_unreadable(const Tree& tree, Quarantine& quarantine, const Item& item)
   quarantine.raise_or_log({.path = path, .reason = kUnreadableReason, .inode = item.inode});
 }
 
-// That writes nothing. A heal that has failed leaves the disputes open.
+// Closing the unexplained entries writes nothing. After a failed heal, the disputed entries stay open.
 QuarantineWriter::~QuarantineWriter() {
   static_cast<void>(quarantine_.close_entries([](const QuarantineEntry& entry) { return !entry.is_disputed; }));
 }
@@ -135,7 +137,8 @@ void QuarantineWriter::distrust_source(const InodeKey& key) {
   else untrusted_.add_joined(key, key_after(key));
 }
 
-// An inode that this heal has made has no id yet. Attributes alone do not hold a heal up.
+// An inode that this heal has just created has no id yet, and needs no entry. Lack of space for an entry that is only
+// about attributes does not stop the heal.
 Result<void> QuarantineWriter::before_attributes(const InodeKey& key, const LinkedInode& inode,
                                                  const InodeState& wanted) {
   const InodeStat& own = inode.state.stat;
@@ -184,7 +187,7 @@ LostName QuarantineWriter::classify_lost_name(const InodeKey& dir_key, int dir, 
   if (logged_changes_.has_name(dir_key, name)) lost.cause = kUpdate;
   else if (untrusted_.contains(dir_key))
     return {lost.path, kDamage, as_last_copy(kOutOfBandSourceReason), lost.dir, lost.name};
-  // Damage to one entry casts doubt on the other differences of its directory.
+  // Damage to one entry makes the other differences in its directory suspect too.
   const auto beside = lost.cause == kUpdate ? std::nullopt : quarantine_.find_open(dir_key, std::nullopt);
   for (const auto& entry : {quarantine_.find_open(key), quarantine_.find_open(dir_key, escaped), beside}) {
     if (entry && entry->is_disputed) return {lost.path, kDamage, entry->reason, lost.dir, lost.name};
@@ -205,7 +208,7 @@ Result<void> QuarantineWriter::before_staging(const LostName& lost, const InodeK
   if (const auto known = quarantine_.find_open(key); known && known->is_disputed) return {};
   QuarantineEntry entry{
       .is_disputed = true, .path = lost.path, .reason = as_removal(lost.reason), .inode = key, .is_open = true};
-  // The inode takes its room when it is kept. Until then it is safe where it is staged.
+  // The inode's size counts only when it is moved into the quarantine. Until then it is safe in the staging folder.
   return conclude(entry, claim_space(entry, 0).and_then([&] { return quarantine_.save(entry); })).map([](bool) {});
 }
 
@@ -219,7 +222,8 @@ Result<bool> QuarantineWriter::keep_inode(const LostName& lost, int inode, const
   if (lost.cause == LostName::Cause::kUpdate || is_bookkeeping(lost.path)) return false;
   struct stat status {};
   if (::fstat(inode, &status) != 0) return fail_errno();
-  if (status.st_size == 0) return false;  // a stub too; the entry of a dispute stays, and tells the name
+  // An empty file, such as a stub, is not saved. If it has a disputed entry, that entry stays and records the name.
+  if (status.st_size == 0) return false;
   QuarantineEntry entry{.is_disputed = lost.cause == LostName::Cause::kDamage, .path = lost.path, .inode = key};
   entry.reason = entry.is_disputed ? lost.reason : Reason(kNoUpdateReason);
   const auto known = quarantine_.find_open(key);
@@ -230,7 +234,7 @@ Result<bool> QuarantineWriter::keep_inode(const LostName& lost, int inode, const
   }));
 }
 
-// The key goes first, so that no crash leaves a key that leads into the quarantine.
+// The key is removed first, so that no crash leaves a key that leads into the quarantine.
 Result<void> QuarantineWriter::move_inode(QuarantineEntry& entry, int inode, const Move& move) {
   const auto folder = quarantine_.open_folder();
   if (!folder) return fail(folder.error());
@@ -263,11 +267,11 @@ Result<void> QuarantineWriter::before_write(const InodeKey& key, const LinkedIno
                                             std::span<const std::byte> data, std::span<std::byte> buffer) {
   const RangeSet<uint64_t> risks = at_risk(key, offset, offset + data.size());
   if (risks.empty() || next_data(file.fd.get(), offset).value_or(offset) >= offset + data.size()) return {};
-  const auto present = buffer.first(data.size());  // the comparison has brought it into the page cache
-  // A block that cannot be read whole may have sound parts.
+  const auto present = buffer.first(data.size());  // The comparison has brought the range into the page cache.
+  // A block that cannot be read as a whole may still have intact parts.
   if (pread_fully(file.fd.get(), present, offset).value_or(0) != present.size())
     return before_clearing(key, file, offset, offset + data.size());
-  // Zeros are what a file has after it has grown. In a disputed copy they may be the sound bytes.
+  // Zeros are usually just the result of growing the file. In a marked copy, however, they may be the correct bytes.
   const bool keeps_zeros = quarantine_.mark_of(key) != Mark::kNone;
   const auto loses_nothing = [&](std::byte old, std::byte next) {
     return old == next || (old == std::byte{0} && !keeps_zeros);
@@ -304,7 +308,7 @@ Result<void> QuarantineWriter::copy_range(QuarantineEntry& entry, const LinkedIn
                                           uint64_t end) {
   const uint64_t size = file.state.stat.size;
   const bool is_whole = size <= kKeptWholeBytesMax;
-  // Whole pages, because what is kept already is told by the holes of the copy.
+  // Whole pages are copied, because the holes of the copy tell which ranges have not been saved yet.
   begin = is_whole ? 0 : begin / kHealPageBytes * kHealPageBytes;
   end = is_whole ? size : std::min(size, (end + kHealPageBytes - 1) / kHealPageBytes * kHealPageBytes);
   const auto folder = quarantine_.open_folder();
@@ -316,7 +320,7 @@ Result<void> QuarantineWriter::copy_range(QuarantineEntry& entry, const LinkedIn
   if (!ranges || ranges->empty()) return ranges.map([](const auto&) {});
   uint64_t bytes = 0;
   for (const auto& [from, to] : *ranges) bytes += to - from;
-  if (auto room = claim_space(entry, bytes); !room) return room;
+  if (auto claimed = claim_space(entry, bytes); !claimed) return claimed;
   if (!has_copy) {
     if (auto saved = quarantine_.save(entry); !saved) return saved;
     copy.reset(::openat(folder->get(), entry.id.c_str(), kFlags | O_TRUNC, 0600));
@@ -337,7 +341,7 @@ Result<void> QuarantineWriter::claim_space(const QuarantineEntry& entry, uint64_
                                                                                                     : fail(EDQUOT);
 }
 
-// Returns whether the copy is kept.
+// Returns true if the copy was saved, and false if it was dropped for lack of space.
 Result<bool> QuarantineWriter::conclude(const QuarantineEntry& entry, const Result<void>& kept) {
   const bool lacks_space = !kept && store::is_full(kept.error());
   if (entry.is_disputed) path_without_space_ = lacks_space ? std::optional(entry.path) : std::nullopt;

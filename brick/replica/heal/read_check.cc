@@ -38,7 +38,8 @@ Result<void> ReadCheck::read_all(WorkList& list, bool with_data) {
 Result<void> ReadCheck::read_inode(const InodeWork& work) {
   const auto inode = open_linked(tree_, work.key);
   if (!inode) return inode.error().code == ESTALE ? Result<void>() : fail(inode.error());
-  if (journal_.has_failed_sync()) ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // as the heal will
+  // The heal will bypass the cache in this case, so the check does too.
+  if (journal_.has_failed_sync()) ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);
   return S_ISDIR(inode->state.stat.mode) ? read_entries(inode->fd.get(), work) : read_data(*inode, work);
 }
 
@@ -69,7 +70,7 @@ Result<void> ReadCheck::read_data(const LinkedInode& file, const InodeWork& work
   return {};
 }
 
-// A heal is cancelled through its link.
+// A heal is canceled by shutting down its link, which only a call of the link reveals.
 Result<void> ReadCheck::check_link() {
   if (boottime_ms() - link_checked_ms_ < kLinkCheckMs) return {};
   link_checked_ms_ = boottime_ms();

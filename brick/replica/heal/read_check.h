@@ -12,13 +12,20 @@
 
 namespace voldfs::replica {
 
-// Reads at the primary what a heal would send, to meet an error before the target has changed. One thread.
+// A trial run of a heal's reads on the primary. It reads the inodes, entries and data that the heal would compare, and
+// discards the results.
+//
+// A heal makes another replica, the target, equal to the primary, and a partly healed target cannot become primary. If
+// the target has the only other usable copy, a read error on the primary halfway through would leave the replica set
+// without any complete copy. So with HealOptions::reads_first, heal() runs this check before it changes the target.
+// Only the heal's thread uses the object.
 class ReadCheck {
  public:
   ReadCheck(Tree& tree, const Journal& journal, const SourceDamage& damage, HealChannel& channel,
             HealProgress& progress);
 
-  // Empties the list. An error that the heal could not skip aborts the channel with its path.
+  // Reads everything in `list`, and empties the list. File data is read only if `with_data` is set. Damage that the
+  // heal could skip is ignored. Any other read error aborts the channel with a sentence that names the file.
   Result<void> read_all(WorkList& list, bool with_data);
 
  private:

@@ -20,14 +20,15 @@ void SourceDamage::note_of_target(const Region& region) {
 
 Result<SourceDamage::Copying> SourceDamage::verify_before_use(const InodeKey& key, int fd) {
   if (tree_.ctimes().unverified_level(fd, key) <= UnverifiedLevel::kUnconfirmed) return Copying::kAsUsual;
-  const auto stands = host_.verify_before_use(fd, key);
-  if (!stands && quarantine_.mark_of(key) == Mark::kNone) return fail(stands.error());
-  if (stands == true) return Copying::kAsUsual;
+  const auto verified = host_.verify_before_use(fd, key);
+  if (!verified && quarantine_.mark_of(key) == Mark::kNone) return fail(verified.error());
+  if (verified == true) return Copying::kAsUsual;
   has_out_of_band_directory_ |= S_ISDIR(read_stat(fd).value_or(InodeStat{}).mode);
-  // The target has all that clients have done to it, and will be compared with it once it is in sync.
-  if (may_skip_ && !changed_.contains(key) && (!stands || !marked_at_target_.contains(key)))
+  // The target's copy has all changes by clients, and will be compared with this one once the target is in sync.
+  if (may_skip_ && !changed_.contains(key) && (!verified || !marked_at_target_.contains(key)))
     return send_skipped(key).map([] { return Copying::kSkipped; });
-  if (!stands) return channel_.abort("Another program has changed the primary's copy, which has to be repaired first.");
+  if (!verified)
+    return channel_.abort("Another program has changed the primary's copy, which has to be repaired first.");
   const auto told = may_report_out_of_band_ ? pipeline_.add(PatchStep::Kind::kOutOfBand, key) : Result<void>();
   return told.map([] { return Copying::kUnverified; });
 }
@@ -47,7 +48,7 @@ Result<void> SourceDamage::mark(const Item& item, Error error) {
 }
 
 Result<void> SourceDamage::skip(const Item& item, Error error) {
-  // These two cannot be withheld.
+  // The root and .voldfs cannot be withheld, so they cannot be skipped.
   return mark(item, error).and_then([&] {
     return item.inode <= store::kDotKey ? fail(error) : send_skipped(item.inode);
   });
@@ -57,7 +58,8 @@ Result<void> SourceDamage::send_skipped(const InodeKey& key) {
   return pipeline_.add(changed_.contains(key) ? PatchStep::Kind::kSkippedChanged : PatchStep::Kind::kSkipped, key);
 }
 
-// The target loses a removed inode together with its last name. It would keep a lost one, with outdated content.
+// The target deletes a removed inode together with its last name. But it would keep a lost inode, with outdated
+// content.
 Result<void> SourceDamage::handle_absent(const InodeKey& key) {
   if (!may_skip_) return {};
   return tree_.is_lost_or_unlinked(key).map([&](bool is_lost) {
@@ -90,7 +92,8 @@ Result<bool> SourceDamage::find_lost() {
 
 Result<void> SourceDamage::skip_lost() {
   for (const InodeKey& key : std::exchange(lost_, {})) {
-    if (tree_.is_lost_or_unlinked(key) == false) continue;  // it was made with O_TMPFILE, and has a name by now
+    // This is a file that was created with O_TMPFILE, and has a name by now.
+    if (tree_.is_lost_or_unlinked(key) == false) continue;
     if (auto skipped = skip({Item::Kind::kAttributes, key}, Error(EIO)); !skipped) return skipped;
   }
   return pipeline_.drain();

@@ -9,13 +9,26 @@
 
 namespace voldfs::replica {
 
-// Decides what a heal does about inodes that are damaged at the primary: it marks them, and tells the target to leave
-// its copies alone (docs/design/damage.md). One thread.
+// Decides what a heal does about inodes that are damaged on its source, the primary. A heal makes another replica, the
+// target, equal to the primary, and must not spread the primary's damage in doing so (see docs/design/damage.md). The
+// class handles three cases:
+//
+//   - An unreadable inode is marked as damaged in the primary's quarantine. Then the primary either hands its role
+//     over to a replica that can read the inode, or skips it, which tells the target to keep its own copy.
+//   - A lost inode is still in the primary's index, but cannot be opened. That is either damage or a removal that a
+//     crash interrupted. It counts as damage if the target still has a name for it at the end of the heal.
+//   - An inode that was modified out of band (by another program, directly in the brick) is first compared with
+//     other replicas, if there are any.
+//
+// heal() creates one SourceDamage, tells it what the change logs list, and calls find_lost() and skip_lost() at the end
+// of rounds. PatchMaker calls the other methods while it reads inodes. Only the heal's thread uses the object.
 class SourceDamage {
  public:
+  // Tells how to treat an inode. kAsUsual means to copy it. kUnverified means to copy it although it was modified out
+  // of band and could not be compared. kSkipped means not to copy it.
   enum class Copying : uint8_t { kAsUsual, kUnverified, kSkipped };
 
-  // Without kLinkRepair, damage ends the heal.
+  // If `link_features` does not include kLinkRepair, the target cannot skip inodes, and damage makes the heal fail.
   SourceDamage(const Tree& tree, Quarantine& quarantine, HealHost& host, HealChannel& channel, PatchPipeline& pipeline,
                uint64_t link_features)
       : tree_(tree),
@@ -26,36 +39,46 @@ class SourceDamage {
         may_skip_((link_features & kLinkRepair) != 0),
         may_report_out_of_band_((link_features & kLinkOutOfBand) != 0) {}
 
-  // The primary's log names the region, or the target has asked for it.
+  // Notes that the primary's log lists the region, or that the target has asked for it. The target's copy of these
+  // inodes may be outdated.
   void note_changed(const Region& region);
 
-  // The target's log names it, or one of its marks does.
+  // Notes a region that the target has reported at the start, from its change log or from its damage marks.
   void note_of_target(const Region& region);
+  // Returns true if the region has the form in which the target reports an inode that it has marked as damaged.
   static bool is_mark(const Region& region) {
     return region.kind == Region::Kind::kWhole && region.limit == key_after(region.inode);
   }
 
-  // Call before an inode is described. It tells the target of one that is touched, and has no copy to be compared with.
+  // Call this before an inode is described. If the inode was modified out of band and could not be verified, the method
+  // tells the target so, or tells it that the inode is skipped. It aborts the heal if the inode is needed but must not
+  // be used.
   Result<Copying> verify_before_use(const InodeKey& key, int fd);
-  // Call before the index is taken as proof that updates have removed inodes.
+  // Call this before an inode's absence from the index is taken as proof that an update has removed it. It aborts the
+  // heal if the replica's own metadata files, such as the index, were removed or replaced.
   Result<void> check_index();
 
+  // Returns true if the primary's copy of the inode is marked so that it may be neither served nor copied.
   bool is_withheld(const InodeKey& key) const { return quarantine_.mark_of(key) == Mark::kWithheld; }
   bool is_marked(const InodeKey& key) const { return quarantine_.mark_of(key) != Mark::kNone; }
+  // Returns true if `error` indicates damage, and the target is able to skip an inode.
   bool is_skippable(Error error) const;
-  // Marks the item's inode. Fails with `error` unless that is skippable, and ends the heal if the primary gives way.
+  // Marks the item's inode as damaged. Fails with `error` unless that is skippable. Aborts the heal if the primary
+  // hands its role over because of the damage.
   Result<void> mark(const Item& item, Error error);
-  // The same, and tells the target.
+  // Works like mark(), and then tells the target to keep its own copy of the inode.
   Result<void> skip(const Item& item, Error error);
 
-  // For an inode that the primary cannot find, and was to describe.
+  // Handles an inode that the primary should describe but cannot find. If it is lost, it is remembered for find_lost().
   Result<void> handle_absent(const InodeKey& key);
-  // For one that the target has left without a name.
+  // Handles an inode that has no name on the target, and that the primary cannot find. It tells the target whether to
+  // delete the inode or to keep it.
   Result<void> handle_absent_nameless(const InodeKey& key);
-  // Call after a round. Forgets the lost inodes that the target lacks too. False: there were too many to remember.
+  // Call this after each round. It asks the target about the lost inodes, and forgets those that the target does not
+  // have either. Returns false if there were too many to remember, in which case the caller compares all directories.
   Result<bool> find_lost();
-  // Call after a frozen round, which has removed the names of all inodes whose removal a crash has cut. The rest is
-  // damage.
+  // Call this after a round during which updates were frozen. That round has removed the names of all inodes whose
+  // removal a crash interrupted. So the remaining lost inodes are damage, and they are marked and skipped.
   Result<void> skip_lost();
 
  private:
@@ -67,11 +90,11 @@ class SourceDamage {
   HealChannel& channel_;
   PatchPipeline& pipeline_;
   const bool may_skip_, may_report_out_of_band_;
-  RangeSet<InodeKey> changed_;              // beyond kLostInodesMax ranges, they are widened
-  bool may_have_crashed_ = false;           // since the position that both have in common
-  bool has_out_of_band_directory_ = false;  // so a crash is not the only explanation of a lost inode
-  std::set<InodeKey> marked_at_target_;     // at most kLostInodesMax
-  std::set<InodeKey> lost_;                 // at most kLostInodesMax
+  RangeSet<InodeKey> changed_;     // See note_changed(). Beyond kLostInodesMax ranges, new keys widen an existing one.
+  bool may_have_crashed_ = false;  // The primary may have crashed since the last position that both replicas share.
+  bool has_out_of_band_directory_ = false;  // If this is set, a crash is not the only possible cause of a lost inode.
+  std::set<InodeKey> marked_at_target_;     // The inodes that the target has marked, up to kLostInodesMax.
+  std::set<InodeKey> lost_;                 // The lost inodes that the target may have, up to kLostInodesMax.
 };
 
 }  // namespace voldfs::replica

@@ -69,7 +69,7 @@ Result<void> Staging::put(const LostName& lost, int dir, const char* name, const
   const auto moved = move_in(inode.get(), dir, name, key, staged);
   if (moved && lost_names_.size() < kLostNamesMax) lost_names_[staged] = lost;
   if (moved || !store::is_full(moved.error())) return moved;
-  // There is no room for the new name. If the inode is still wanted, it will be copied.
+  // There is no space for the name in the staging folder. If the inode is still wanted, it will be copied again.
   return remove(lost, dir, name, key);
 }
 
@@ -127,8 +127,9 @@ Result<bool> Staging::give_name_back(const InodeKey& key, const LostName& lost) 
       .and_then([&](const unique_fd& inode) { return take(key, inode.get(), dir->fd.get(), lost.name.c_str()); });
 }
 
-// Either an update has removed the name, and a backup on the primary's disk holds a further link. Or the inode was
-// moved out of the primary's tree.
+// There are two ways for the primary to have an inode without a name. Either an update has removed the name, and a
+// backup on the primary's disk has another link to the inode. Or somebody has moved the inode out of the primary's
+// tree.
 Result<void> Staging::empty() {
   for (;;) {
     const auto keys = list();

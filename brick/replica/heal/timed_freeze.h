@@ -10,17 +10,26 @@
 
 namespace voldfs::replica {
 
-// Freezes the primary's updates until it is destroyed or its time is over. A thread of its own keeps the time, because
-// the owner may be stuck on a disk or a link.
+// A scoped freeze with a time limit. The constructor blocks all updates on the primary replica through
+// HealHost::freeze(). They resume when the object is destroyed or when the time is over, whichever comes first.
+//
+// A heal uses it for its last round, and a comparison of replicas uses it to recheck a difference. Clients that write
+// wait during a freeze, and the owner may be stuck on a disk or on the network, so a separate thread enforces the
+// limit. The owner must therefore call holds() after its work, to learn whether the freeze has lasted that long. Only
+// the thread that created the object may call its methods.
 class TimedFreeze {
  public:
+  // Waits for the changes in progress. `limit_ms` counts from the end of that wait.
   TimedFreeze(HealHost& host, int64_t limit_ms);
   ~TimedFreeze();
 
-  // Nothing: the host has cancelled.
+  // Returns the position in the stream of updates at which the primary was frozen. It is empty if the host has canceled
+  // the work, in which case nothing is frozen.
   const std::optional<Position>& position() const { return position_; }
+  // Returns true if updates have been frozen without interruption since the constructor returned.
   bool holds() const;
-  // Calls HealHost::follow(). False: it is too late.
+  // Calls HealHost::follow() with the frozen position, and keeps the freeze from ending during that call. Returns
+  // false, without calling it, if the freeze has already ended.
   bool follow();
 
  private:
@@ -28,7 +37,8 @@ class TimedFreeze {
   std::optional<Position> position_;
   mutable Mutex<LockLevel::kFreeze> mutex_;
   ConditionVariable changed_;
-  std::optional<std::chrono::steady_clock::time_point> deadline_ GUARDED_BY(mutex_);  // set while frozen
+  std::optional<std::chrono::steady_clock::time_point> deadline_
+      GUARDED_BY(mutex_);  // The deadline is set only while updates are frozen.
   bool is_ending_ GUARDED_BY(mutex_) = false;
   std::thread timer_;
 };

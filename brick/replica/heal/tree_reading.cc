@@ -23,7 +23,7 @@ Result<LinkedInode> open_linked(const Tree& tree, const InodeKey& key) {
 }
 
 Result<InodeIdentity> identify_entry(Tree& tree, int dir, const char* name, MissingKey missing) {
-  // All is read through one descriptor, because the name may meanwhile lead elsewhere.
+  // Everything is read through one descriptor, because the name may lead to another inode at any moment.
   const unique_fd fd(::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
   if (!fd) return errno == ENOENT ? Result<InodeIdentity>() : fail_errno();
   const auto key = missing == MissingKey::kGive ? tree.ensure_key(fd.get()) : tree.key_of(fd.get());
@@ -56,7 +56,7 @@ Result<void> each_tree_name(int dir, const InodeKey& key, ListingPart part,
     }
     return visited.has_value();
   });
-  return listed || listed.error().code == ENOENT ? visited : listed;  // a removed directory is empty
+  return listed || listed.error().code == ENOENT ? visited : listed;  // A removed directory counts as empty.
 }
 
 Result<void> check_listing(int dir) {

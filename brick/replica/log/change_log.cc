@@ -35,7 +35,8 @@ Result<ChangeLog::Layout> ChangeLog::create(int folder, uint64_t disk_bytes) {
 Result<std::unique_ptr<ChangeLog>> ChangeLog::open(int folder, Layout layout) {
   auto file = open_log_file(folder, kChangeLogName);
   if (!file) return fail(file.error());
-  ::posix_fadvise(file->get(), 0, 0, POSIX_FADV_RANDOM);  // a search would read megabytes ahead at each step
+  // A search would otherwise read megabytes ahead at each step.
+  ::posix_fadvise(file->get(), 0, 0, POSIX_FADV_RANDOM);
   return std::unique_ptr<ChangeLog>(new ChangeLog(std::move(*file), std::move(layout)));
 }
 
@@ -73,7 +74,8 @@ Result<ChangeLog::Layout> ChangeLog::sync() {
   lock.unlock();
   const auto result = sync_data(file_.get());
   if (result) return synced;
-  // The disk may still hold blocks of the same numbers from before an unclean stop.
+  // The disk may still contain blocks with the same numbers from before an unclean stop. Those would pass for the
+  // blocks that failed to sync, so the whole log is dropped.
   lock.lock();
   layout_.first_block = layout_.end_block;
   return fail(result.error());
@@ -100,8 +102,8 @@ Result<ChangeLog::Cursor> ChangeLog::find(const Position& since) const {
   const uint64_t first = layout_.first_block;
   uint64_t high = layout_.end_block + 1;
   lock.unlock();
-  // Looks for the last block before which all records are older. It searches backwards in growing steps, so that it
-  // does not depend on blocks that are much older than those wanted.
+  // Find the last block before which all records are older than `since`. The search goes backward in growing steps, so
+  // that it does not depend on blocks that are much older than the wanted ones.
   uint64_t low = high;
   for (uint64_t step = 1;; step *= 2) {
     if (low == first) return fail(ERANGE);

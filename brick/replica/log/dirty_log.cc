@@ -16,7 +16,7 @@ namespace {
 
 constexpr const char* kDirtyLogName = "dirty";
 constexpr DirtyCell kEverythingDirty{DirtyCell::Kind::kEverything};
-constexpr uint64_t kSlotOfEverything = 0;  // reserved, so that a full table can still cover a change
+constexpr uint64_t kSlotOfEverything = 0;  // Slot 0 is reserved, so that a full table can still cover a change.
 
 // A slot never crosses a sector, so a power loss leaves either its old or its new content.
 struct DirtySlot {
@@ -83,7 +83,7 @@ Result<void> DirtyLog::load() {
     }
     if (cell.kind != DirtyCell::Kind::kNone) {
       if (records_.try_emplace(cell, Record{number, 0, true}).second) continue;
-      unwritten_[number] = {};  // a duplicate
+      unwritten_[number] = {};  // The slot is a duplicate, so it is freed.
     }
     if (number != kSlotOfEverything) free_slots_.push_back(number);
   }
@@ -130,7 +130,7 @@ std::vector<Item> DirtyLog::widen(std::span<const Item> items) const {
   for (const Item& item : items) {
     auto [cell, last] = DirtyCells::of(item);
     if (cell.kind != DirtyCell::Kind::kData || cell.is_wide() || item.end > INT64_MAX) continue;
-    // A sequential writer enters a cell near its start. It gets as many cells ahead as it has left behind.
+    // A sequential writer enters a cell near its start. It gets as many cells ahead as it has recorded cells behind it.
     if (item.begin > last * kDirtyDataBytes + kDirtyDataBytes / 8) continue;
     uint64_t behind = 0;
     for (cell.index = last; behind < kDirtyAheadMax && cell.index-- > 0 && records_.contains(cell);) ++behind;
@@ -158,7 +158,7 @@ Result<void> DirtyLog::retire_before(uint64_t epoch) {
       if (record.slot != kSlotOfEverything) free_slots_.push_back(record.slot);
       return true;
     });
-    std::ranges::sort(free_slots_, std::greater());  // so that the records of one sync share pages
+    std::ranges::sort(free_slots_, std::greater());  // This makes the records of one sync share pages.
   }
   return flush(false);
 }
@@ -191,8 +191,8 @@ Result<void> DirtyLog::flush(bool with_sync) {
   return {};
 }
 
-// A record that is wider than the cell serves only in the epoch in which it was chosen. Otherwise one busy inode would
-// keep it forever.
+// A record that is wider than the cell counts only in the epoch in which it was chosen. Otherwise one busy inode would
+// keep a wide record alive forever.
 DirtyLog::Record* DirtyLog::use(const DirtyCell& cell) {
   if (const auto own = records_.find(cell); own != records_.end()) {
     if (std::exchange(own->second.epoch, epoch_) != epoch_) own->second.changes = 0;
@@ -210,7 +210,7 @@ DirtyLog::Record* DirtyLog::use(const DirtyCell& cell) {
 DirtyCell DirtyLog::choose(const DirtyCell& cell) const {
   if (free_slots_.empty()) return kEverythingDirty;
   DirtyCell chosen = cell;
-  // One level more for each halving of the free slots.
+  // Go up one level for each halving of the free slots.
   for (uint64_t free = free_slots_.size() * 2; free < slots_ && chosen.level < DirtyCell::kLevelMax; free *= 2) {
     chosen = chosen.parent();
   }
@@ -221,15 +221,15 @@ DirtyCell DirtyLog::choose(const DirtyCell& cell) const {
   return chosen;
 }
 
-// A start after a power loss reads these inodes, with all their entries, before the set serves. So the width follows
-// the changes, and never the size of the tree.
+// After a power loss, these inodes and all their entries are read before the replica set serves clients. So the width
+// depends on the number of changes, and never on the size of the tree.
 uint8_t DirtyLog::level_for_inodes(const DirtyCell& cell) const {
   std::array<uint64_t, DirtyCell::kLevelMax + 1> changes{};
   for (auto [each, end] = records_beside(cell); each != end; ++each) {
     const auto& [other, record] = *each;
     if (const uint8_t level = cell.level_in_common(other); level < changes.size()) changes[level] += record.changes;
   }
-  constexpr uint64_t kNoChance = 4;  // fewer changes may be neighbours by chance
+  constexpr uint64_t kNoChance = 4;  // Fewer changes than this may be neighbors by chance.
   uint8_t widest = 0;
   for (uint8_t level = 1; level <= DirtyCell::kLevelMax; ++level) {
     changes[level] += changes[level - 1];
@@ -254,7 +254,8 @@ uint8_t DirtyLog::level_for_data(const DirtyCell& cell) const {
   return level;
 }
 
-// One busy directory or block must not pass for a job that goes through many. Nor must the steps of one operation.
+// Repeated changes to one name or block count once, and so do the steps of one operation. Otherwise they would look
+// like a job that goes through many inodes.
 void DirtyLog::count_change(const DirtyCell& cell, std::string_view name, Record& record) {
   const std::array words{static_cast<uint64_t>(cell.kind), cell.inode.term, cell.inode.serial, cell.index, epoch_};
   const uint64_t tag = XXH3_64bits(words.data(), sizeof words);

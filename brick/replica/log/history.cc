@@ -9,7 +9,7 @@ namespace voldfs::replica {
 void History::add(const Position& position) {
   const Position last = newest();
   if (position == last) return;
-  // The change log is searched by position, so positions of a history that runs backwards are of no use.
+  // The change log is searched by position, so older entries are useless once the position has gone backward.
   if (position < last) runs.clear();
   if (!runs.empty() && position == Position{last.term, last.index + 1}) {
     runs.back().last = position.index;

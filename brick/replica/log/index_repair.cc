@@ -21,8 +21,8 @@ namespace {
 constexpr const char* kIndexSizeFile = "index-size";
 constexpr BlockAddress kIndexSizeBlock{.size = kLogBlockBytes};
 
-// Reads the key of every entry in the uncertain directories, which restores its record. A directory whose own record is
-// lost is reached from its parent.
+// Reads the key of every entry in the uncertain directories. Reading a key restores the inode's record in the index. A
+// directory whose own record is lost is reached from its parent.
 class IndexRepair {
  public:
   IndexRepair(const Tree& tree, std::span<const Region> uncertain) : tree_(tree) {
@@ -32,7 +32,7 @@ class IndexRepair {
   }
 
   Result<void> run() {
-    // Heal's staging folder is below this one, and has no key.
+    // The heal's staging folder is located below this folder, and has no key.
     if (auto listed = list(tree_.folder(), {}, 0); !listed) return listed;
     for (const auto& [first, limit] : uncertain_) {
       for (InodeKey next = first; next < limit;) {
@@ -74,7 +74,7 @@ class IndexRepair {
 
   Result<void> visit(int dir, const dirent& entry, int depth) {
     const auto key = tree_.key_at(dir, entry.d_name);
-    if (!key && key.error().code == EXDEV) return {};  // a mount point
+    if (!key && key.error().code == EXDEV) return {};  // The entry is a mount point.
     if (!key && is_left_to_sweep(key.error())) return {};
     if (!key && key.error().code != ENODATA) return fail(key.error());
     if (entry.d_type != DT_DIR && entry.d_type != DT_UNKNOWN) return {};

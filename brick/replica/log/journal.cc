@@ -111,7 +111,7 @@ Result<void> Journal::recover() {
     if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;
     if (auto accepted = accept_ctimes(tree_, uncertain); !accepted) return accepted;
   }
-  // Releases up to 0.3.0 store no `watched_from`, and their links make no file dirty.
+  // Releases up to 0.3.0 store no `watched_from`, and do not mark a file as dirty when they link it.
   if (header.boot != host_boot_ && header.condition > Condition::kLostCache && header.watched_from) {
     lock.lock();
     RangeSet<InodeKey>& keys = dirty_at_power_cut_.emplace();
@@ -158,7 +158,7 @@ TreeState Journal::lasting_state() const {
 
 void Journal::end_provisional() {
   const MutexLock lock(mutex_);
-  if (is_provisional()) condition_ = Condition::kInexact;  // as it is on the disk
+  if (is_provisional()) condition_ = Condition::kInexact;  // This is the condition that is stored on the disk.
 }
 
 std::optional<RangeSet<InodeKey>> Journal::dirty_at_power_cut() const {
@@ -179,8 +179,9 @@ std::vector<Item> Journal::widen(std::span<const Item> items) { return dirty_->w
 
 void Journal::append(Position position, std::span<const Item> items, std::span<const InodeCtime> ctimes) {
   for (const Item& item : items) changes_->append(Region::of(item));
-  // A change of a name moves a ctime that its items leave out, to save a sync of the dirty-region log for each file.
-  // An update without items has changed nothing, and must not make another replica's copy look outdated.
+  // Changing a name also moves the ctime of the named inode. The items leave that inode out, to save a sync of the
+  // dirty-region log for each file. An update without items has changed nothing, and must not make another replica's
+  // copy look outdated.
   for (const InodeCtime& moved : items.empty() ? std::span<const InodeCtime>() : ctimes) {
     if (std::ranges::count(items, moved.key, &Item::inode) == 0)
       changes_->append(Region::of({Item::Kind::kAttributes, moved.key}));
@@ -266,7 +267,7 @@ void Journal::demand_heal(std::span<const Item> suspects) {
 void Journal::commit_suspects(std::span<const Item> suspects) {
   for (const Item& item : suspects) changes_->append(Region::of(item));
   if (const auto stored = commit(); !stored) {
-    // The stored header is not marked as closed, so a restart leads to a heal all the same.
+    // The stored header is not marked as closed, so a restart still leads to a heal.
     spdlog::warn("journal_unwritten error={}", stored.error().code);
   }
 }
@@ -346,7 +347,7 @@ void Journal::become_exact(const Position& position, bool is_healed) {
   changes_->advance(position);
   tree_.in_flight().set_position(position);
   const MutexLock lock(mutex_);
-  CHECK(!is_provisional());  // ONE_TERM
+  CHECK(!is_provisional());  // This is the rule ONE_TERM of tests/models/blackout.pml.
   condition_ = Condition::kExact;
   provisional_position_.reset();
   dirty_at_power_cut_.reset();

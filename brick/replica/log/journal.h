@@ -16,6 +16,24 @@
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/view/position.h"
 
+// This folder contains the logs with which a replica tracks what has changed in its tree. (A replica is one of several
+// servers' copies of the same files, and its tree is that copy. One replica, the primary, streams its updates to the
+// others.) The logs let a heal, which brings an outdated replica up to date, compare only what may differ. They contain
+// no file data. This header is the entry point, and docs/design/heal.md has the full design.
+//
+// A position is a point in the stream of updates, and two replicas that are exactly at the same position have equal
+// trees. The logs maintain one invariant: for each position in a replica's history, its tree differs from the tree of
+// that position only in what its change log lists after the position. So two replicas differ at most in the union of
+// their change logs since the newest position that they have in common.
+//
+// The change log is not synced with each change, so a crash loses its end. A second, much coarser log closes that gap:
+// the dirty-region log is synced before a region first changes. After a crash, its regions are appended to the change
+// log, which restores the invariant.
+//
+//   the logs        change_log.h, dirty_log.h, dirty_cell.h
+//   the header      journal_file.h, history.h
+//   after a crash   index_repair.h, note_recovery.h
+//   shared          region.h, varint.h, limits.h
 namespace voldfs::replica {
 
 class ChangeLog;
@@ -24,108 +42,143 @@ class JournalFile;
 class Tree;
 struct Region;
 
-// Heal's folder beside the logs. It is made with them, because heal must work on a full disk.
+// The folder in `.voldfs/replica` in which a heal keeps inodes that have no name (see heal/staging.h). It is created
+// together with the logs, because a heal must work on a full disk.
 inline constexpr const char* kStagingFolder = "staging";
 
-// A checkpoint that has begun. Only `position` is for callers.
+// A checkpoint that has started and is not complete yet. It carries the state from Journal::begin_checkpoint() to
+// Journal::complete_checkpoint(). Callers should use only `position`.
 struct Checkpoint {
   Position position;
-  InodeKey first_new;
+  InodeKey first_new;  // Inodes from this key on are newer than the checkpoint.
   History history;
-  uint64_t epoch = 0;
-  uint64_t breaks = 0;
+  uint64_t epoch = 0;   // The epoch of the dirty-region log that started with the checkpoint.
+  uint64_t breaks = 0;  // The value of Journal::breaks_ when the checkpoint started.
   std::optional<Bookmark> bookmark{};
 };
 
-// What a replica knows about its tree: its condition, the positions at which it has been, and what may have changed
-// since each of them (docs/design/heal.md). A change is cover(), the system call, and append(), and no checkpoint may
-// begin in between. Destroying a journal without close() has the effect of a kill. Any thread.
+// Tracks what a replica knows about its tree: its condition (how far the tree can be trusted, see status::Condition),
+// the positions at which it has been, and what may have changed since each of them. Elections use the condition and the
+// position to choose a primary, and a heal uses the rest.
+//
+// LocalCopy opens one Journal when the replica starts. The primary and the secondaries then make every change in three
+// steps, and no checkpoint may start between them:
+//
+//   1. Call is_covered() with the items (names, attributes, byte ranges) that will change, and cover() if needed.
+//   2. Make the system call.
+//   3. Call append() with the new position.
+//
+// From time to time they take a checkpoint, which syncs the file system and stores the history. A power loss sets the
+// journal back to the last completed checkpoint. Destroying a Journal without calling close() has the same effect as
+// killing the process. Any thread may call any method, unless its comment says otherwise.
 class Journal {
  public:
-  // The first replica of a set starts as kInexact, any other as kUnusable.
+  // Creates the journal's files in `folder`, which is `.voldfs/replica`. The first replica of a set starts as kInexact,
+  // so that it can become primary. Any other replica starts as kUnusable, and needs a heal.
   static Result<void> create(int folder, bool is_first);
-  // Recovers from an unclean stop. `host_boot` must change whenever unsynced changes may have been lost.
+  // Opens the journal and recovers from an unclean stop. `host_boot` identifies the boot of the server, and must change
+  // whenever unsynced changes may have been lost. A missing or damaged journal is created again as kUnusable. `tree`
+  // must outlive the journal.
   static Explained<std::unique_ptr<Journal>> open(Tree& tree, const Id& host_boot);
-  // The state that open() would find. Writes nothing.
+  // Returns the state that is stored in the journal's header, as open() would interpret it. It writes nothing.
   static Explained<TreeState> peek(int folder, const Id& host_boot);
   ~Journal();
 
-  // Notes on the disk that the tree may change, unless that is done. open() leaves it undone on a full btrfs, and
-  // nothing may change until this has succeeded.
+  // Records on the disk that the tree may change, unless that has been done already. open() normally does this, but
+  // cannot on a full btrfs. Nothing may change the tree until this method has succeeded.
   Result<void> note_start();
 
-  TreeState state() const;  // never waits for the disk
-  // What is left of that after end_provisional().
+  // Returns the condition and the newest position. It never waits for the disk.
+  TreeState state() const;
+  // Returns what state() will return after end_provisional().
   TreeState lasting_state() const;
-  // Call before this replica takes part in another term or a heal. A provisional copy becomes kInexact.
+  // Turns a provisional copy (see end_heal()) into a kInexact one, and does nothing to any other copy. Call it before
+  // this replica takes part in another term or in a heal.
   void end_provisional();
-  // The inodes that were dirty when the power failed, if that has taken this tree's cache, and nothing has changed the
-  // tree since.
+  // Returns the inodes whose names or attributes may have been changing when the power failed. Returns nothing unless
+  // this start follows a power loss that left a reliable list, and neither a heal nor a new term has made the tree
+  // exact since.
   std::optional<RangeSet<InodeKey>> dirty_at_power_cut() const;
-  // No crash takes the replica behind this position. Never waits for the disk.
+  // Returns the position behind which no crash can set the replica back. It never waits for the disk.
   Position durable_position() const;
 
-  // Whether the items may be changed before the next checkpoint begins. Never waits for the disk.
+  // Returns true if the dirty-region log covers the items, so that they may be changed before the next checkpoint
+  // starts. It never waits for the disk.
   bool is_covered(std::span<const Item> items);
-  // The same, for who is not about to change them.
+  // Works like is_covered(), for a caller that is not about to change the items. They are not counted as changed.
   bool has_records(std::span<const Item> items);
-  // Makes is_covered() true. Concurrent calls share a sync.
+  // Writes and syncs the dirty-region records that make is_covered() true. Concurrent calls share a sync.
   Result<void> cover(std::span<const Item> items);
-  // The items, and what a sequential writer will change next.
+  // Returns the items, followed by the ranges that a sequential writer will change next. Covering these saves syncs.
   std::vector<Item> widen(std::span<const Item> items);
-  // For every position in order, also for one without items.
+  // Logs that the update at `position` has changed the items, and the ctimes of the inodes in `ctimes`. Call it for
+  // every position in order, even for a position without items.
   void append(Position position, std::span<const Item> items, std::span<const InodeCtime> ctimes = {});
 
-  // This replica becomes primary, and its tree as it is defines `first`.
+  // Call this when the replica becomes primary. Its tree, as it is now, defines the term's first position.
   Result<void> begin_term(Position first);
-  // Follows append(position) while no change is under way. `next_key` is the primary's.
+  // Starts a checkpoint. `next_key` is the key that the primary will assign to the next new inode.
+  // REQUIRES: the last call of append() was for `position`, and no change is in progress.
   Checkpoint begin_checkpoint(Position position, InodeKey next_key);
-  // Syncs the file system. If that fails, the condition becomes kLostCache. One thread, in the order of their begin.
+  // Syncs the file system and stores the checkpoint, while changes may continue. If the sync fails, the condition drops
+  // to kLostCache. Only one thread may complete checkpoints, in the order in which they started.
   Result<void> complete_checkpoint(const Checkpoint& checkpoint);
 
-  // The tree may differ from its position, in `suspects` and in whatever has changed since the last checkpoint. This
-  // lasts until a heal or begin_term(). Syncs.
+  // Records that the tree may differ from its position, in `suspects` and in everything that has changed since the last
+  // checkpoint. The condition drops to `at_best`, and at least to kInexact, until a heal or begin_term(). The method
+  // syncs the journal, and only logs an error.
   void invalidate(Condition at_best, std::span<const Item> suspects);
-  // The tree is as its history says, but for damage in `suspects` or in marked inodes. It is kInexact until a heal or
-  // begin_term(). Syncs.
+  // Records that the tree matches its history, except for damage in `suspects` or in the inodes that the quarantine
+  // marks as damaged. The condition is at best kInexact until a heal or begin_term(). The method syncs the journal.
   void demand_heal(std::span<const Item> suspects);
-  // Forgets all positions, so that a heal from or to this replica compares everything. What is changed before the next
-  // start counts as this replica's own work. Syncs.
+  // Forgets all positions, so that a heal from or to this replica compares everything. Changes that are made before the
+  // next start count as this replica's own, which lets voldcheck repair the tree. The method syncs the journal.
   void demand_full_heal();
-  // No replica will need what has changed before `position`.
+  // Frees the part of the change log before `position`, which no replica will need any more.
   void release_before(Position position);
-  // How many items were logged since `position`, with repeats. Reads a few blocks of the log.
+  // Returns the number of items that were logged since `position`, including repeats. It reads a few blocks of the log.
   uint64_t items_since(Position position) const;
-  // An orderly stop, while no change is under way. Syncs the file system.
+  // Stops in an orderly way. It syncs the file system, so the condition survives a reboot.
+  // REQUIRES: no change is in progress.
   Result<void> close();
 
-  // The rest is for heal.
+  // The remaining methods are used by a heal.
   History history() const;
   std::optional<Bookmark> bookmark() const;
   ChangeLog& changes() { return *changes_; }
-  // Whether the key was given after the last completed checkpoint.
+  // Returns true if the key was assigned after the last completed checkpoint.
   bool is_new(const InodeKey& key) const;
-  // Whether a sync has failed since the last heal. The page cache may then show data that the disk will never get.
+  // Returns true if a sync has failed since the last heal. The page cache may then show data that the disk will never
+  // get.
   bool has_failed_sync() const;
-  // Makes the replica kUnusable, on the disk too.
+  // Makes the replica kUnusable, on the disk too, so that a partly healed copy is never elected.
   Result<void> begin_heal();
-  // A checkpoint between two changes of a heal. It fills in the bookmark's `block`.
+  // Takes a checkpoint between two changes of a heal. If `bookmark` is set, it is stored, with its `block` filled in.
   Result<void> checkpoint_heal(std::optional<Bookmark> bookmark);
-  // The tree is exactly at `position`. On the disk it stays kUnusable until a checkpoint completes.
-  // A provisional copy follows the stream, but adds nothing to its history, so the next heal compares all again.
+  // Records that the heal has brought the tree exactly to `position`. On the disk, the replica stays kUnusable until a
+  // checkpoint completes.
+  //
+  // `is_provisional` means that the heal has deferred the comparison of some file data, which it may do after all
+  // replicas have lost power. A provisional copy follows the stream, but adds nothing to its history, so the next heal
+  // compares the same regions again.
   void end_heal(Position position, bool is_provisional);
 
  private:
   Journal(Tree& tree, const Id& host_boot);
 
   Result<void> recover();
+  // After a kill, recovers the last position and the interrupted changes from the file `in-flight`.
   Result<void> recover_in_flight() REQUIRES(commit_mutex_);
   Result<void> sync_tree();
+  // Completes a checkpoint, and discards the dirty-region records that were last used before `oldest_epoch_kept`.
   Result<void> complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed);
   void become_exact(const Position& position, bool is_healed);
   bool is_provisional() const REQUIRES(mutex_) { return condition_ == Condition::kExact && provisional_position_; }
+  // Returns what may have changed since the last checkpoint: the dirty regions and all new inodes.
   std::vector<Region> uncertain_regions() const REQUIRES(commit_mutex_);
+  // Appends these regions to the change log, and returns them.
   std::vector<Region> log_uncertain_regions() REQUIRES(commit_mutex_);
+  // Syncs the change log, and then stores the header.
   Result<void> commit(bool is_closed = false) REQUIRES(commit_mutex_);
   void commit_suspects(std::span<const Item> suspects) REQUIRES(commit_mutex_);
 
@@ -135,23 +188,24 @@ class Journal {
   std::unique_ptr<DirtyLog> dirty_;
 
   std::atomic<bool> is_start_noted_ = false;
-  Mutex<LockLevel::kLog> commit_mutex_;  // held across syncs
+  Mutex<LockLevel::kLog> commit_mutex_;  // This lock is held across syncs, and is taken before mutex_.
   std::unique_ptr<JournalFile> file_ GUARDED_BY(commit_mutex_);
 
-  mutable Mutex<LockLevel::kLeaf> mutex_;  // never held across a system call
+  mutable Mutex<LockLevel::kLeaf> mutex_;  // This lock is never held across a system call.
   Condition condition_ GUARDED_BY(mutex_) = Condition::kUnusable;
-  bool is_modified_out_of_band_ GUARDED_BY(mutex_) = false;
-  bool is_heal_unsynced_ GUARDED_BY(mutex_) = false;
+  bool is_modified_out_of_band_ GUARDED_BY(mutex_) = false;  // See TreeState.
+  bool is_heal_unsynced_ GUARDED_BY(mutex_) = false;         // A heal has ended, and no checkpoint has completed since.
   bool has_failed_sync_ GUARDED_BY(mutex_) = false;
   History history_ GUARDED_BY(mutex_);
-  History synced_history_ GUARDED_BY(mutex_);  // as of the last completed checkpoint
-  InodeKey first_new_ GUARDED_BY(mutex_);      // likewise
-  std::optional<Position> provisional_position_ GUARDED_BY(mutex_);
+  History synced_history_ GUARDED_BY(mutex_);  // The history at the last completed checkpoint.
+  InodeKey first_new_ GUARDED_BY(mutex_);      // The first key that was assigned after that checkpoint.
+  std::optional<Position> provisional_position_ GUARDED_BY(mutex_);  // The position of a provisional copy.
   std::optional<RangeSet<InodeKey>> dirty_at_power_cut_ GUARDED_BY(mutex_);
   Position durable_position_ GUARDED_BY(mutex_);
-  std::optional<Timestamp> watched_from_ GUARDED_BY(mutex_);
+  std::optional<Timestamp> watched_from_ GUARDED_BY(mutex_);  // See CtimeTable::watch_from().
   std::optional<Bookmark> bookmark_ GUARDED_BY(mutex_);
-  uint64_t breaks_ GUARDED_BY(mutex_) = 0;  // counts invalidations and heals, which void the checkpoints under way
+  // This counts the events, such as invalidations and heals, that cancel the checkpoints in progress.
+  uint64_t breaks_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::replica

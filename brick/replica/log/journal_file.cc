@@ -16,7 +16,7 @@ constexpr const char* kJournalName = "journal";
 constexpr uint64_t kJournalFormat = 1;
 constexpr size_t kJournalCopyBytes = 8192;
 
-constexpr size_t kJournalTrailerBytes = 32;  // of each copy; to older releases they are padding
+constexpr size_t kJournalTrailerBytes = 32;  // Older releases treat this end of each copy as padding.
 
 BlockAddress journal_copy(uint64_t copy) {
   return {copy * kJournalCopyBytes, kJournalCopyBytes - kJournalTrailerBytes, copy};
@@ -95,7 +95,7 @@ TreeState JournalHeader::state_in(const Id& host_boot) const {
 Result<void> JournalFile::create(int folder, const JournalHeader& header) {
   auto file = open_log_file(folder, kJournalName);
   if (!file) return fail(file.error());
-  // Allocates both copies, and erases those of an earlier journal.
+  // This allocates both copies, and erases the copies of an earlier journal.
   if (auto erased = pwrite_fully(file->get(), std::vector<std::byte>(2 * kJournalCopyBytes), 0); !erased) return erased;
   return JournalFile(std::move(*file)).store(header).and_then([&] { return sync_names(folder); });
 }

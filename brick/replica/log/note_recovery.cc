@@ -16,7 +16,7 @@ namespace voldfs::replica {
 
 namespace {
 
-// Until `visit` returns false.
+// Calls `visit` for each key in the regions, until it returns false.
 Result<void> each_key_in(Tree& tree, std::span<const Region> regions, const KeyVisitor& visit) {
   RangeSet<InodeKey> ranges;
   for (const Region& region : regions) ranges.add(region.inode, region.end_key());
@@ -27,7 +27,7 @@ Result<void> each_key_in(Tree& tree, std::span<const Region> regions, const KeyV
   return {};
 }
 
-// What is gone or cannot be read is left to the sweep.
+// Inodes that are gone or cannot be read are skipped, and left to the sweep.
 Result<void> each_inode_in(Tree& tree, std::span<const Region> regions,
                            const std::function<Result<void>(int, const InodeKey&)>& visit) {
   return each_key_in(tree, regions, [&](const InodeKey& key) -> Result<bool> {
@@ -46,8 +46,8 @@ Result<bool> is_modified_or_lost(Tree& tree, const InodeKey& key) {
   return inode.error().code == ESTALE ? tree.is_indexed(key) : fail(inode.error());
 }
 
-// No heal will compare all data of these, so the sweep has to. A rename or a link moves the ctime of an entry that is
-// in no dirty region.
+// No heal will compare all data of these inodes, so they stay unconfirmed until the sweep has done it. The entries are
+// included because a rename or a link moves the ctime of an inode that is in no dirty region.
 Result<void> accept_with_entries(Tree& tree, int fd, const InodeKey& key) {
   const auto accept = [&](int inode, const InodeKey& its_key) {
     const bool is_modified_out_of_band = tree.ctimes().unverified_level(inode, its_key) == UnverifiedLevel::kAll;

@@ -9,15 +9,22 @@ namespace voldfs::replica {
 
 class Tree;
 
-// A crash parts a change from its note in the CtimeTable. These keep that from looking like another program's work.
+// After each of its own changes, a replica notes the inode's ctime in its CtimeTable. An inode with a different ctime
+// counts as modified out of band, that is, by another program, directly in the brick. A crash can come between a change
+// and its note. The functions in this header keep that from looking like an out-of-band change. Journal calls them
+// while it opens, before any other thread uses the tree.
 
-// After a kill: writes the notes that were due, and zeroes the records of the inodes whose removal it has cut.
+// Call this after a kill, with the inodes that were being changed. It notes their current ctimes, and clears the index
+// records of the inodes whose removal was interrupted.
 Result<void> finish_cut_changes(Tree& tree, std::span<const InodeKey> in_flight);
-// After a power loss: takes the ctimes of all inodes in the regions for the replica's own.
+// Call this after a power loss. It accepts the ctimes of all inodes in the regions, and of the entries of the
+// directories among them, as the result of the replica's own changes.
 Result<void> accept_ctimes(Tree& tree, std::span<const Region> uncertain);
-// Before the watch begins anew: keeps the inodes touched that are touched now. It opens every inode.
+// Records which inodes are modified out of band now, so that they stay so when the detection restarts from a later
+// time. voldcheck calls it before Journal::demand_full_heal(). It opens every inode.
 Result<void> note_all_out_of_band_changes(Tree& tree);
-// Whether one of the first kOutOfBandSearchMax inodes in the regions is touched or lost.
+// Returns true if one of the first kOutOfBandSearchMax inodes in the regions was modified out of band, is unreadable,
+// or is lost (it is in the index, but cannot be opened).
 Result<bool> has_out_of_band_inode(Tree& tree, std::span<const Region> uncertain);
 
 }  // namespace voldfs::replica

@@ -45,7 +45,7 @@ uint64_t VarintReader::number(uint64_t max) {
   uint64_t value = 0;
   for (size_t i = 0; i < rest_.size(); ++i) {
     const auto byte = static_cast<uint64_t>(rest_[i]);
-    if (i == 9 && byte > 1) break;  // more than 64 bits
+    if (i == 9 && byte > 1) break;  // The number has more than 64 bits.
     value |= (byte & 0x7f) << (7 * i);
     if (value > max) break;
     if (byte < 0x80) {

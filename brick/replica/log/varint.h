@@ -10,9 +10,12 @@
 #include "brick/replica/log/history.h"
 #include "brick/replica/log/region.h"
 
-// The encoding of the logs and of heal's messages: sequences of LEB128 numbers and counted bytes.
+// The encoding of a replica's logs and of the messages of a heal. Numbers are unsigned LEB128, and byte strings are
+// preceded by their length. There are no type tags, so the reader must ask for the values in the order in which they
+// were written. docs/reference/replica-heal.md lists the formats.
 namespace voldfs::replica {
 
+// Appends encoded values to a buffer that it owns. The methods return the writer, so that calls can be chained.
 class VarintWriter {
  public:
   VarintWriter& number(uint64_t value);
@@ -33,14 +36,20 @@ class VarintWriter {
   std::vector<std::byte> bytes_;
 };
 
-// After malformed input all values are empty, and is_valid() is false. The bytes outlive the reader.
+// Decodes what a VarintWriter has written. The bytes must outlive the reader.
+//
+// The input comes from a disk or from another server, so it may be malformed. The methods return no errors. After
+// malformed input they return zero or empty values, and is_valid() is false. So the caller can read a whole message and
+// check it once at the end.
 class VarintReader {
  public:
   explicit VarintReader(std::span<const std::byte> bytes) : rest_(bytes) {}
 
+  // Reads a number. A value above `max` makes the input invalid.
   uint64_t number(uint64_t max = UINT64_MAX);
-  std::span<const std::byte> blob();
+  std::span<const std::byte> blob();  // The result points into the input.
   std::string text();
+  // Reads a text that must be a valid name of a directory entry.
   std::string entry_name();
   InodeKey key() { return {number(), number()}; }
   Position position() { return {number(), number()}; }
@@ -48,9 +57,11 @@ class VarintReader {
   History history();
   std::optional<Bookmark> bookmark();
 
+  // Marks the input as invalid. Callers use it when a value fails a check of their own.
   void reject();
   bool has_more() const { return !rest_.empty(); }
   bool is_valid() const { return is_valid_; }
+  // Returns true if the input is valid and all of it has been read.
   bool is_complete() const { return is_valid_ && rest_.empty(); }
 
  private:
