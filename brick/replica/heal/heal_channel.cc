@@ -46,7 +46,7 @@ Result<HealChannel::Received> HealChannel::receive() {
   for (int64_t heard_ms = boottime_ms();;) {
     const auto message = link_.receive(silence_ms_);
     if (!message && message.error().code != EAGAIN) return lose_link(message.error());
-    if (!message && boottime_ms() - heard_ms >= silence_ms_ / 2) return end("The other replica does not answer.");
+    if (!message && boottime_ms() - heard_ms >= silence_ms_ / 2) return end("The other replica does not respond.");
     if (!message) continue;
     heard_ms = boottime_ms();
     const auto type = static_cast<HealMessage>(message->type);
@@ -90,7 +90,7 @@ tl::unexpected<Error> HealChannel::end(const std::string& sentence) {
 }
 
 tl::unexpected<Error> HealChannel::lose_link(Error error) {
-  return end("The link to the other replica has ended: " + std::generic_category().message(error.code) + ".");
+  return end("The connection to the other replica was lost: " + std::generic_category().message(error.code) + ".");
 }
 
 }  // namespace voldfs::replica

@@ -128,7 +128,8 @@ class HealRounds {
       }
       previous_cost = cost;
     }
-    return channel_.abort("The last round of the heal takes too long. Check the replica's disk and network.");
+    return channel_.abort(
+        "The heal cannot finish, because its final round keeps timing out. Check the replica's disk and network.");
   }
 
   Result<bool> try_to_finish() {
@@ -138,7 +139,7 @@ class HealRounds {
     if (!done) return fail(done.error());
     TimedFreeze freeze(host_, options_.freeze_ms);
     const std::optional<Position> position = freeze.position();
-    if (!position) return channel_.abort("The heal was cancelled.");
+    if (!position) return channel_.abort("The heal was canceled.");
     done = add_mapped_files().and_then([&] { return run_round(std::nullopt); });
     if (done && freeze.holds()) done = damage_.skip_lost();
     if (!done) return fail(done.error());
@@ -160,7 +161,7 @@ class HealRounds {
     }
     const auto finished = pipeline_.ask(HealMessage::kFinish, request);
     if (!finished) return finished;
-    if (!freeze.follow()) return channel_.abort("The replica has confirmed the end of the heal too late.");
+    if (!freeze.follow()) return channel_.abort("The replica took too long to confirm that the heal is complete.");
     return true;
   }
 

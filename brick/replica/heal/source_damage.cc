@@ -28,14 +28,15 @@ Result<SourceDamage::Copying> SourceDamage::verify_before_use(const InodeKey& ke
   if (may_skip_ && !changed_.contains(key) && (!verified || !marked_at_target_.contains(key)))
     return send_skipped(key).map([] { return Copying::kSkipped; });
   if (!verified)
-    return channel_.abort("Another program has changed the primary's copy, which has to be repaired first.");
+    return channel_.abort(
+        "A file or directory on the primary was modified outside of voldfs, and must be repaired first.");
   const auto told = may_report_out_of_band_ ? pipeline_.add(PatchStep::Kind::kOutOfBand, key) : Result<void>();
   return told.map([] { return Copying::kUnverified; });
 }
 
 Result<void> SourceDamage::check_index() {
   if (!tree_.metadata_watch().check_erased()) return {};
-  return channel_.abort("Files of the primary's .voldfs were removed or replaced.");
+  return channel_.abort("Files in the primary's .voldfs directory were removed or replaced.");
 }
 
 bool SourceDamage::is_skippable(Error error) const { return may_skip_ && tree_.is_damage(error); }
@@ -43,8 +44,9 @@ bool SourceDamage::is_skippable(Error error) const { return may_skip_ && tree_.i
 Result<void> SourceDamage::mark(const Item& item, Error error) {
   if (!is_skippable(error)) return fail(error);
   mark_unreadable(tree_, quarantine_, item);
-  return host_.hand_over_for_damage(item) ? channel_.abort("The primary has met damage, and hands over.")
-                                          : Result<void>();
+  return host_.hand_over_for_damage(item)
+             ? channel_.abort("The primary found damage in its own copy, and is handing over the primary role.")
+             : Result<void>();
 }
 
 Result<void> SourceDamage::skip(const Item& item, Error error) {
