@@ -83,7 +83,7 @@ TEST_F(ManagedAccessFault, Rotation_KeepsMountsWorking_AndOutlivesARestore) {
   volume("rotate-secret", {"--period=1h"});
   EXPECT_EQ(ctl(nodes_[1], {"volume", "rotate-secret", "vol"}).code, 1);
   EXPECT_EQ(mount_with("leaked").code, 0);
-  EXPECT_TRUE(comes_to_say("rotate-secret", "status", "still use it, on 127.0.0.1"));
+  EXPECT_TRUE(comes_to_say("rotate-secret", "status", "The mounts on 127.0.0.1 still use it"));
   hand_out_secret("client");
   EXPECT_TRUE(comes_to_say("rotate-secret", "status", "No mount uses it"));
   volume("rotate-secret", {"finish"});
@@ -106,11 +106,12 @@ TEST_F(ManagedAccessFaultSlow, BrickWithoutItsDaemon_IsReported_AndFollowsLater)
   for (const Output& output : {ctl(nodes_[0], {"volume", "rotate-secret", "vol", "force"}),
                                ctl(nodes_[0], {"volume", "set", "vol", "auth.reject", "127.0.9.9"})}) {
     EXPECT_EQ(output.code, 3) << output;
-    EXPECT_THAT(output.err, testing::HasSubstr(spec(nodes_[1], "vol-brick") + ": its voldmgmt does not answer"));
+    EXPECT_THAT(output.err,
+                testing::HasSubstr(spec(nodes_[1], "vol-brick") + ": voldmgmt on its server does not respond"));
   }
   const Output status = ctl(nodes_[0], {"volume", "rotate-secret", "vol", "status"});
-  EXPECT_THAT(status.out, testing::HasSubstr("may still count"));
-  EXPECT_THAT(status.err, testing::Not(testing::HasSubstr("Nobody can say")));
+  EXPECT_THAT(status.out, testing::HasSubstr("may still be valid"));
+  EXPECT_THAT(status.err, testing::Not(testing::HasSubstr("their state is unknown")));
   EXPECT_EQ(ctl(nodes_[0], {"volume", "rotate-secret", "vol", "finish"}).code, 3);
   start_node(nodes_[1]);
   hand_out_secret("client");
@@ -123,7 +124,7 @@ TEST_F(ManagedAccessFaultSlow, Period_EndsWithoutManagement) {
   hand_out_secret("new");
   for (Node& node : nodes_) kill_node(node);
   EXPECT_THAT(ctl(nodes_[0], {"get-state"}).out, testing::Not(testing::HasSubstr(previous)));
-  EXPECT_TRUE(comes_to_say("rotate-secret", "status", "has one secret"));
+  EXPECT_TRUE(comes_to_say("rotate-secret", "status", "accepts only its current secret"));
   EXPECT_NE(mount_with("client").code, 0);
   EXPECT_EQ(mount_with("new").code, 0);
 }

@@ -204,7 +204,7 @@ TEST_F(BrickLifeFault, DiskLost_EmptyBrickGetsBackWhatTheOtherKnows) {
   const std::string command = "voldctl brick init --path=" + at + " --map=" + nodes_[0].state() + "/maps/vol.json";
   const Output done = shell(command);
   EXPECT_EQ(done.code, 0) << done;
-  EXPECT_THAT(done.out, HasSubstr("files that were on its disk are lost"));
+  EXPECT_THAT(done.out, HasSubstr("files that were on the old disk are lost"));
   ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return both_up(); }));
   for (const fs::path& file : kept)
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return fs::exists(mnt_ / file); })) << file;
@@ -305,17 +305,17 @@ TEST_F(BrickLifeFault, UnderSystemd_DiskIsNotMounted_IsSaidOnceAndWaitedFor) {
   };
   const pid_t first = start();
   // Whoever starts after it does not wait with it.
-  EXPECT_THAT(next_word(), AllOf(HasSubstr("READY=1"), HasSubstr("is its disk mounted?")));
+  EXPECT_THAT(next_word(), AllOf(HasSubstr("READY=1"), HasSubstr("Is its disk mounted?")));
   ::kill(first, SIGTERM);
   int status = -1;
   EXPECT_EQ(::waitpid(first, &status, 0), first);
   EXPECT_EQ(status, 0);
 
   const pid_t second = start();
-  EXPECT_THAT(next_word(), HasSubstr("is its disk mounted?"));
+  EXPECT_THAT(next_word(), HasSubstr("Is its disk mounted?"));
   fs::rename(away, at);
-  EXPECT_THAT(next_word(), HasSubstr("has found its disk"));
-  EXPECT_THAT(next_word(), HasSubstr("Serves"));
+  EXPECT_THAT(next_word(), HasSubstr("the disk was found"));
+  EXPECT_THAT(next_word(), HasSubstr("Serving the brick"));
   EXPECT_EQ(pid(0), second);
   const std::string said = read_text(log);
   EXPECT_EQ(said.find("brick_waits", said.find("brick_waits", said.find("brick_waits") + 1) + 1), std::string::npos)
@@ -365,7 +365,7 @@ TEST_F(BrickLifeFault, PortIsTaken_IsSaidAndTriedAgain) {
   const pid_t holder = std::stoi(taken.out);
   const Output started = ctl(nodes_[1], {"--json", "volume", "start", "vol"});
   EXPECT_EQ(started.code, 3) << started;
-  EXPECT_THAT(started.err, HasSubstr("not up yet")) << started;
+  EXPECT_THAT(started.err, HasSubstr("not online yet")) << started;
   EXPECT_THAT(started.err, HasSubstr(brick(0, "vol").string()));
   ASSERT_EQ(started.json().at("pending").size(), 1u) << started;
   EXPECT_EQ(started.json().at("pending")[0].at("brick"), spec(nodes_[0], "vol-brick"));
@@ -402,7 +402,8 @@ TEST_F(BrickLifeFault, RenamedVolume_AnotherGetsItsName_MountsAreNotMixedUp) {
       return read_text(brick(node, "vol") / ".voldfs/map.json").find("\"old\"") != std::string::npos;
     }));
   EXPECT_THAT(mount_former().err,
-              HasSubstr("What was volume vol is volume old now. And no server told where volume vol is"));
+              HasSubstr("Volume vol has been renamed to old. Fetching the current volume configuration also failed: "
+                        "cannot get the configuration of volume vol from any server"));
 
   run(nodes_[0], {"volume", "create", "vol", spec(nodes_[0], "new"), spec(nodes_[1], "new"), "force"});
   run(nodes_[0], {"volume", "start", "vol"});

@@ -61,19 +61,20 @@ TEST_F(BrickPathTest, Refused_EachWithItsReason) {
     }
   }
   const std::pair<std::string, std::string> never[] = {
-      {data + "/missing/brick", "the directory above it, " + data + "/missing, does not exist. Make it, or mount"},
+      {data + "/missing/brick", "its parent directory, " + data + "/missing, does not exist. Create it, or mount"},
       {data + "/file/brick", data + "/file is not a directory."},
       {data + "/file", "it is not a directory."},
       {data + "/brick",
-       "it is already part of a volume (it has a .voldfs). If that was deleted, it comes back with its "
-       "files: voldctl backup FILE --from-bricks " +
-           data + "/brick, then voldctl restore FILE."},
-      {data + "/gluster", "it is a brick of GlusterFS. When its volume is stopped for good: voldctl brick clean-gl"},
-      {data + "/brick/below", "it lies in the brick " + data + "/brick."},
-      {data + "/brick/new", "it lies in the brick " + data + "/brick."},
+       "it is already part of a volume (it contains .voldfs). To recover a deleted volume with its "
+       "files, run voldctl backup FILE --from-bricks " +
+           data + "/brick, and then voldctl restore FILE."},
+      {data + "/gluster",
+       "it is a GlusterFS brick. After you have permanently stopped its GlusterFS volume, run: voldctl brick clean-gl"},
+      {data + "/brick/below", "it is located inside the brick " + data + "/brick."},
+      {data + "/brick/new", "it is located inside the brick " + data + "/brick."},
       {read_only + "/brick", "its file system is read-only."},
       {full + "/brick", "its file system is full."},
-      {"/proc/brick", "its file system holds no files of users."}};
+      {"/proc/brick", "its file system reports a size of zero, and cannot store files."}};
   for (const auto& [path, why] : never) {
     for (const bool force : {false, true})
       EXPECT_THAT(refusals({path}, force), ElementsAre(HasSubstr("Brick " + path + ": " + why)));
@@ -82,8 +83,8 @@ TEST_F(BrickPathTest, Refused_EachWithItsReason) {
   // What it does.
   const std::pair<std::vector<std::string>, std::string> unless_forced[] = {
       {{"/voldfs-brick"},
-       "Brick /voldfs-brick: it is on the root file system, which a full brick would fill. Mount a disk"},
-      {{data}, "Brick " + data + ": it is a mount point itself"},
+       "Brick /voldfs-brick: it is on the root file system, which the volume's files could fill. Mount a disk"},
+      {{data}, "Brick " + data + ": it is a mount point, so"},
       {{data + "/a", disk("other") + "/b", data + "/empty"},
        "Brick " + data + "/empty: it is on the same file system as " + data + "/a"}};
   for (const auto& [paths, why] : unless_forced) {
@@ -99,12 +100,12 @@ TEST_F(BrickPathTest, SymbolicLinksAndLongNames_AreRefusedByWhatTheyLeadTo) {
   fs::create_directory_symlink("real", data + "/alias");
   fs::create_directory_symlink("nothing", data + "/dangling");
   const std::pair<std::vector<std::string>, std::string> never[] = {
-      {{data + "/inside/new"}, "it lies in the brick"},
-      {{data + "/dangling"}, "leads to nothing"},
+      {{data + "/inside/new"}, "it is located inside the brick"},
+      {{data + "/dangling"}, "dangling symbolic link"},
       {{data + "/" + std::string(300, 'n')}, "File name too long"},
       {{data + "/real/a", data + "/alias/a"}, "the same directory as " + data + "/real/a"},
-      {{data + "/real", data + "/alias/a"}, "one lies in the other"},
-      {{data + "/alias/a", data + "/real"}, "one lies in the other"}};
+      {{data + "/real", data + "/alias/a"}, "one is located inside the other"},
+      {{data + "/alias/a", data + "/real"}, "one is located inside the other"}};
   for (const auto& [paths, why] : never) EXPECT_THAT(refusals(paths, true), ElementsAre(HasSubstr(why)));
   EXPECT_THAT(refusals({data + "/real/a", data + "/alias/ab"}, true), IsEmpty());
 }
@@ -114,9 +115,10 @@ TEST_F(BrickPathTest, FileSystemThatTheBrickWouldRefuse_IsRefusedAtOnce_NothingI
   fs::create_directories(old);
   const auto long_ago = fs::last_write_time(old) - std::chrono::hours(1);
   fs::last_write_time(old, long_ago);
-  const std::pair<FailingCall, const char*> lacks[] = {{{SYS_renameat2, EINVAL}, "RENAME_NOREPLACE"},
-                                                       {{SYS_fsetxattr, EOPNOTSUPP}, "no extended attributes"},
-                                                       {{SYS_name_to_handle_at, EOPNOTSUPP}, "no file handles"}};
+  const std::pair<FailingCall, const char*> lacks[] = {
+      {{SYS_renameat2, EINVAL}, "RENAME_NOREPLACE"},
+      {{SYS_fsetxattr, EOPNOTSUPP}, "not support trusted.* extended attributes"},
+      {{SYS_name_to_handle_at, EOPNOTSUPP}, "not support file handles"}};
   for (const std::string& path : {old, data + "/new"}) {
     for (const auto& lack : lacks)
       with_failing_call(lack.first, [&] { EXPECT_THAT(refusals({path}, true), ElementsAre(HasSubstr(lack.second))); });
@@ -135,7 +137,8 @@ TEST_F(BrickPathTest, FileSystemThatTheBrickWouldRefuse_IsRefusedAtOnce_NothingI
 TEST_F(BrickPathTest, OpenByHandleIsFiltered_IsRefusedAtOnce_AndTheFileSystemIsNotBlamed) {
   const std::string path = disk("data") + "/brick";
   with_failing_call({SYS_open_by_handle_at, EPERM}, [&] {
-    EXPECT_THAT(refusals({path}, true), ElementsAre(HasSubstr("open_by_handle_at, which is refused here")));
+    EXPECT_THAT(refusals({path}, true),
+                ElementsAre(HasSubstr("open_by_handle_at system call, which is not permitted")));
   });
 }
 
@@ -153,7 +156,7 @@ TEST_F(BrickPathTest, DaemonCannotTryOpenByHandle_RefusesOnlyInLxc_AndNotWithFor
     ASSERT_EQ(::syscall(SYS_capset, &header, sets), 0);
     EXPECT_THAT(refusals({path}), IsEmpty());
     std::ofstream("/run/systemd/container") << "lxc\n";
-    EXPECT_THAT(refusals({path}), ElementsAre(HasSubstr("this node is an LXC container")));
+    EXPECT_THAT(refusals({path}), ElementsAre(HasSubstr("this server is an LXC container")));
     EXPECT_THAT(refusals({path}, true), IsEmpty());
   });
 }
@@ -170,8 +173,7 @@ TEST_F(BrickPathTest, Create_NodesRefuse_NothingIsMadeAndEachReasonIsSaid) {
   EXPECT_EQ(refused.code, 1);
   EXPECT_THAT(refused.err,
               HasSubstr("On " + nodes_[0].address + ": Brick " + data + "/b: it is on the same file system"));
-  EXPECT_THAT(refused.err,
-              HasSubstr("On " + nodes_[1].address + ": Brick " + data + "/none/d: the directory above it"));
+  EXPECT_THAT(refused.err, HasSubstr("On " + nodes_[1].address + ": Brick " + data + "/none/d: its parent directory"));
   EXPECT_EQ(run(nodes_[0], {"volume", "list"}), "No volumes present in cluster\n");
   // Disks of two nodes are two, and another volume may share them.
   run(nodes_[0], {"volume", "create", "vol", brick(0, "a"), brick(1, "c")});

@@ -79,13 +79,13 @@ TEST_F(DiskHealthFault, ReadOnlyAfterAnError_IsTold_AndItsRepair) {
 TEST_F(DiskHealthFault, Ext4IsShutDown_IsTold) {
   ASSERT_NO_FATAL_FAILURE(serve_from("mkfs.ext4"));
   shut_down();
-  expect_told("failed", "its file system is shut down", "voldfs_brick_disk_failed");
+  expect_told("failed", "its file system has shut down", "voldfs_brick_disk_failed");
 }
 
 TEST_F(DiskHealthFault, XfsIsShutDown_IsTold) {
   ASSERT_NO_FATAL_FAILURE(serve_from("mkfs.xfs"));
   shut_down();
-  expect_told("failed", "its file system is shut down", "voldfs_brick_disk_failed");
+  expect_told("failed", "its file system has shut down", "voldfs_brick_disk_failed");
 }
 
 }  // namespace

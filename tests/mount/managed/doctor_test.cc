@@ -47,7 +47,7 @@ class DoctorTest : public MgmtNodes {
     ASSERT_TRUE(server);
     ::kill(*server, SIGKILL);
     ASSERT_TRUE(eventually([&] { return !process_of_brick(brick()); }));
-    ASSERT_THAT(findings(nodes_[0]), AllOf(HasSubstr("bricks: "), HasSubstr("nobody serves it")));
+    ASSERT_THAT(findings(nodes_[0]), AllOf(HasSubstr("bricks: "), HasSubstr("no voldbrick process is running for it")));
   }
 };
 
@@ -59,13 +59,15 @@ TEST_F(DoctorTest, Ports_TakenOrOfOutgoingConnections) {
     const SilentPort elsewhere("127.0.0.9", 24200);
     EXPECT_THAT(findings(nodes_[0]), testing::Not(HasSubstr("ports: ")));
     const SilentPort other("127.0.0.2", 24200);
-    EXPECT_THAT(findings(nodes_[0]), AllOf(HasSubstr("ports: Brick 127.0.0.2:" + brick()),
-                                           HasSubstr("another program listens on its port 24200. -> ss -ltnp")));
+    EXPECT_THAT(findings(nodes_[0]),
+                AllOf(HasSubstr("ports: Brick 127.0.0.2:" + brick()),
+                      HasSubstr("another program listens on its port 24200. -> Find the program with ss -ltnp")));
   }
   const std::string range = "/proc/sys/net/ipv4/ip_local_port_range", before = read_text(range);  // the sandbox's own
   std::ofstream(range) << "20000 60000";
-  EXPECT_THAT(findings(nodes_[0]),
-              HasSubstr("its port 24200 is one that the kernel gives to outgoing connections (20000 to 60000)"));
+  EXPECT_THAT(
+      findings(nodes_[0]),
+      HasSubstr("its port 24200 is in the range that the kernel uses for outgoing connections (20000 to 60000)"));
   const std::string reserved = "/proc/sys/net/ipv4/ip_local_reserved_ports";
   for (const char* ports : {"24200", "23000,24100-24300"}) {
     std::ofstream(reserved) << ports;
@@ -85,11 +87,13 @@ TEST_F(DoctorTest, Attributes_NotSupportedOrLost) {
   const Node& node = nodes_[0];
   const Output unseeing = shell("setpriv --bounding-set=-sys_admin voldctl --run-dir=" + node.dir +
                                 "/run --state-dir=" + node.state() + " --conf-dir=" + node.conf() + " doctor");
-  EXPECT_THAT(unseeing.out, HasSubstr("the attributes of its root cannot be read without CAP_SYS_ADMIN"));
+  EXPECT_THAT(unseeing.out,
+              HasSubstr("the extended attributes of its top directory cannot be read without CAP_SYS_ADMIN"));
   ASSERT_EQ(run_program({"voldbrick", "--unprotect", "--path=" + brick()}).code, 0);
   ASSERT_EQ(::removexattr(brick().c_str(), "trusted.voldfs.id"), 0);
-  EXPECT_THAT(findings(nodes_[0]), AllOf(HasSubstr("attributes: "), HasSubstr("its root has lost its attributes"),
-                                         HasSubstr("rsync -aHAX")));
+  EXPECT_THAT(findings(nodes_[0]),
+              AllOf(HasSubstr("attributes: "), HasSubstr("its top directory has lost its extended attributes"),
+                    HasSubstr("rsync -aHAX")));
   ASSERT_EQ(::setxattr(brick().c_str(), "trusted.voldfs.id", id, sizeof id, 0), 0);
   // Copied to a file system that has none.
   const std::string disk = top_ + "/disk";
@@ -99,8 +103,8 @@ TEST_F(DoctorTest, Attributes_NotSupportedOrLost) {
   for (const char* file : {"brick.json", "map.json", "lock"})
     fs::copy_file(brick() + "/.voldfs/" + file, disk + "/.voldfs/" + file);
   ASSERT_EQ(::mount(disk.c_str(), brick().c_str(), nullptr, MS_MOVE, nullptr), 0);
-  EXPECT_THAT(findings(nodes_[0]),
-              AllOf(HasSubstr("attributes: "), HasSubstr("no extended attributes of the trusted kind. -> Use ext4")));
+  EXPECT_THAT(findings(nodes_[0]), AllOf(HasSubstr("attributes: "),
+                                         HasSubstr("does not support trusted.* extended attributes. -> Use ext4")));
 }
 
 TEST_F(DoctorTest, Inodes_RunLow_ItSaysWhatHelps) {
@@ -122,7 +126,7 @@ TEST_F(DoctorTest, Locks_HeldByAnotherProgram) {
   ASSERT_TRUE(eventually([&] { return process_of_brick(brick()) == holder; }));
   EXPECT_THAT(findings(nodes_[0]),
               AllOf(HasSubstr("locks: "), HasSubstr("its lock is held by process " + std::to_string(holder)),
-                    HasSubstr("which is not a voldbrick. -> End that process")));
+                    HasSubstr("which is not a voldbrick. -> Terminate that process")));
   ::kill(holder, SIGKILL);
   ::waitpid(holder, nullptr, 0);
   EXPECT_THAT(findings(nodes_[0]), testing::Not(HasSubstr("locks: ")));
@@ -136,11 +140,12 @@ TEST_F(DoctorTest, Peers_PortOfTheLogIsClosed_ProbeSaysItToo) {
   ASSERT_EQ(closed.code, 0) << closed;
   const Output probe = ctl(nodes_[0], {"peer", "probe", nodes_[1].address});
   EXPECT_EQ(probe.code, 3) << probe;
-  EXPECT_THAT(probe.err, HasSubstr("which is sent to its port 24106: is that open"));
+  EXPECT_THAT(probe.err, HasSubstr("Check that its port 24106 is reachable"));
   EXPECT_THAT(findings(nodes_[0]),
-              AllOf(HasSubstr("peers: Port 24106 of peer 127.0.0.3 (127.0.0.3), where its log listens, cannot be "
-                              "reached from here; its port 24107 can. -> Open port 24106"),
-                    HasSubstr("peers: This node waits for the cluster's log, and knows nothing yet. -> ")));
+              AllOf(HasSubstr("peers: Port 24106 of server 127.0.0.3 (127.0.0.3), which replicates the cluster "
+                              "configuration, is not reachable from this server, although port 24107 is. "
+                              "-> Open port 24106"),
+                    HasSubstr("peers: This server has not received the cluster configuration yet. -> ")));
   ASSERT_EQ(shell("ip rule del pref 5").code, 0);
   EXPECT_TRUE(eventually([&] { return findings(nodes_[0]).empty(); })) << findings(nodes_[0]);
 }
@@ -156,8 +161,8 @@ TEST_F(DoctorTest, Ports_OfAnotherNodesBrickIsClosed) {
       "ip rule add pref 5 ipproto tcp dport 24200 prohibit && ip rule add pref 10 table local && ip rule del pref 0");
   ASSERT_EQ(closed.code, 0) << closed;
   EXPECT_THAT(findings(nodes_[0]),
-              HasSubstr("ports: Port 24200 of peer 127.0.0.3, where its brick " + nodes_[1].brick("vol-brick") +
-                        " is served, cannot be reached from here. -> Open the bricks' ports"));
+              HasSubstr("ports: Port 24200 of server 127.0.0.3, which serves the brick " +
+                        nodes_[1].brick("vol-brick") + ", is not reachable from this server. -> Open the brick ports"));
   ASSERT_EQ(shell("ip rule del pref 5").code, 0);
   EXPECT_THAT(findings(nodes_[0]), testing::Not(HasSubstr("ports: ")));
 }
@@ -178,8 +183,8 @@ TEST_F(DoctorTest, Versions_OfTwoNodesDiffer) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(2));
   join_all();
   EXPECT_THAT(findings(nodes_[0]),
-              HasSubstr("versions: Peer " + nodes_[1].address + " runs voldfs " + theirs + ", and this node " + ours +
-                        ". -> Bring all nodes to the same version, one after another."));
+              HasSubstr("versions: Server " + nodes_[1].address + " runs voldfs " + theirs + ", but this server runs " +
+                        ours + ". -> Update all servers to the same version, one at a time."));
 }
 
 }  // namespace

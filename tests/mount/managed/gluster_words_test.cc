@@ -76,7 +76,7 @@ TEST_F(GlusterWordsTest, Options_WorkOrAreKeptOrRefused) {
   const auto get = [&](const char* key) { return Json::parse(ctl(node, {"--json", "volume", "get", "vol", key}).out); };
   const Output set = ctl(node, {"volume", "set", "vol", "cluster.min-free-disk", "10%", "cache-size", "1GB"});
   EXPECT_EQ(set.code, 0);
-  EXPECT_TRUE(has(set.err, "performance.cache-size is kept, and has no effect")) << set;
+  EXPECT_TRUE(has(set.err, "performance.cache-size is stored, but has no effect")) << set;
   EXPECT_TRUE(has(run(node, {"volume", "info"}), "cluster.min-free-disk: 10%\nperformance.cache-size: 1GB\n"));
   EXPECT_EQ(get("brick.min-free").at("options").front(), "10");
   EXPECT_EQ(get("all").at("without_effect"), Json::array({"performance.cache-size"}));

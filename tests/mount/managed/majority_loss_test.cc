@@ -130,11 +130,11 @@ TEST_F(MajorityLossFault, Three_TwoLostAndTheThirdIsDown_SaysSoAndRecoverGoesOn)
   }
   const Output refused = ctl(nodes_[0], {"volume", "set", "vol", "user.x", "y"});
   EXPECT_EQ(refused.code, 1) << refused;
-  EXPECT_NE(refused.err.find("these peers do not answer: " + nodes_[2].address), std::string::npos) << refused;
-  EXPECT_NE(refused.err.find("have lost their logs"), std::string::npos) << refused;
+  EXPECT_NE(refused.err.find("these peers do not respond: " + nodes_[2].address), std::string::npos) << refused;
+  EXPECT_NE(refused.err.find("have lost their cluster logs"), std::string::npos) << refused;
   EXPECT_NE(refused.err.find("voldctl peer recover"), std::string::npos) << refused;
   const Output unnamed = ctl(nodes_[0], {"peer", "recover", nodes_[1].address});
-  EXPECT_NE(unnamed.err.find("name it as well"), std::string::npos) << unnamed;
+  EXPECT_NE(unnamed.err.find("add it to the list"), std::string::npos) << unnamed;
   run(nodes_[0], {"peer", "recover", nodes_[2].address});
   for (size_t i : {0, 1}) {
     const std::string value = "after" + std::to_string(i);
@@ -154,7 +154,7 @@ TEST_F(MajorityLossFault, Two_NobodyKnowsTheState_SaysSoAndABackupBringsItBack) 
   // What one alone knows is kept, and said to be that.
   Output old;
   EXPECT_TRUE(eventually([&] { return (old = ctl(nodes_[0], {"backup", top_ + "/old"})).code == 3; })) << old;
-  EXPECT_NE(old.err.find("no contact with a majority"), std::string::npos) << old;
+  EXPECT_NE(old.err.find("cannot reach a majority"), std::string::npos) << old;
   EXPECT_EQ(Json::parse(read_text(top_ + "/old")).at("state"), Json::parse(good).at("state"));
   kill_node(nodes_[0]);
   for (Node& node : nodes_) {
@@ -164,7 +164,7 @@ TEST_F(MajorityLossFault, Two_NobodyKnowsTheState_SaysSoAndABackupBringsItBack) 
   }
   const Output nothing = ctl(nodes_[0], {"backup", backup});
   EXPECT_EQ(nothing.code, 1) << nothing;
-  EXPECT_NE(nothing.err.find("There is nothing to be kept"), std::string::npos) << nothing;
+  EXPECT_NE(nothing.err.find("There is nothing to back up"), std::string::npos) << nothing;
   EXPECT_EQ(read_text(backup), good);
   const Output refused = ctl(nodes_[1], {"volume", "create", "new", spec(nodes_[1], "new"), "force"});
   EXPECT_EQ(refused.code, 1) << refused;
@@ -210,7 +210,8 @@ TEST_F(MajorityLossFault, Two_OnlyTheBricksAreLeft_TheyBringTheVolumeBack) {
   for (Node& node : nodes_) kill_node(node);
   for (Node& node : nodes_) ASSERT_NO_FATAL_FAILURE(reinstall(node));
   const std::string file = top_ + "/backup", second = nodes_[1].address;
-  EXPECT_NE(ctl(nodes_[0], {"backup", file, "--from-bricks", top_}).err.find("is not a brick"), std::string::npos);
+  EXPECT_NE(ctl(nodes_[0], {"backup", file, "--from-bricks", top_}).err.find("is not a readable voldfs brick"),
+            std::string::npos);
   run(nodes_[0], {"backup", file, "--from-bricks", nodes_[0].brick("vol-brick")});
   run(nodes_[0], {"restore", file});
   // It is the same machine, given up by the restore: nobody is asked whether it is lost.
@@ -301,7 +302,7 @@ TEST_F(RecoveryStepsFault, Three_KilledWhileItRecoversWithoutTheLost_GoesOnAndTa
     EXPECT_TRUE(eventually(
         [&] {
           const Output output = ctl(nodes_[0], {"peer", "recover", lost[0], lost[1]});
-          is_over = step.starts_with("commit") && output.err.find("has a majority") != std::string::npos;
+          is_over = step.starts_with("commit") && output.err.find("The cluster has a majority") != std::string::npos;
           return is_over || ended(nodes_[0]);
         },
         60s));

@@ -175,7 +175,7 @@ TEST_F(MgmtApiTest, TriedAgainWithoutAMajority_IsNotSaidToBeUndone) {
     request["again"] = true;
     const Json doubtful = outcome();
     EXPECT_TRUE(doubtful.value("in_doubt", false)) << doubtful;
-    EXPECT_TRUE(doubtful.value("error", "").starts_with("The answer to an earlier try was lost: ")) << doubtful;
+    EXPECT_TRUE(doubtful.value("error", "").starts_with("The reply to an earlier attempt was lost, ")) << doubtful;
   }
 }
 

@@ -38,7 +38,8 @@ class MgmtChanges : public MgmtNodes {
   // Given again, a command that has happened says so; it is never done twice.
   static bool happened_before(const Output& output) {
     const std::string& said = output.code == 1 ? output.err : output.out;
-    for (const char* word : {"already", "does not exist", "is not started", "is not a peer", "There is no webhook"}) {
+    for (const char* word : {"already", "no change was needed", "does not exist", "is not started", "is not a peer",
+                             "There is no webhook"}) {
       if (said.find(word) != std::string::npos) return true;
     }
     return false;
@@ -49,7 +50,7 @@ class MgmtChanges : public MgmtNodes {
   // Of an earlier try it may say so, too, and leave open what came of that.
   static bool says_unchanged(const Output& output) {
     return output.err.find("Nothing was changed") != std::string::npos &&
-           output.err.find("an earlier try") == std::string::npos;
+           output.err.find("an earlier attempt") == std::string::npos;
   }
   // Who takes the place of a peer is a new machine, and the peer is lost.
   void prepare(const Line& command) {

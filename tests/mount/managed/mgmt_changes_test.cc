@@ -74,7 +74,7 @@ TEST_F(MgmtChangesTest, GivenTwice_SaysThatItWasSo) {
   };
   for (const auto& [words, success] : changes) {
     EXPECT_EQ(run(node, words), success + "\n");
-    EXPECT_EQ(run(node, words), success + ": it was so already\n");
+    EXPECT_EQ(run(node, words), success + ": no change was needed\n");
     EXPECT_TRUE(change(node, words).dump().find("\"already\":true") != std::string::npos) << words[1];
   }
 }

@@ -139,7 +139,7 @@ TEST_F(MgmtCommandFault, ProbeByToken_NoMajorityOrCutOff_GivenAgainTakesTheNodeI
   ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], {"volume", "list"}).code == 3; }));
   const Output refused = ctl(nodes_[0], probe);
   EXPECT_TRUE(refused.code == 1 && says_unchanged(refused)) << refused;
-  EXPECT_NE(refused.err.find("these peers do not answer: " + nodes_[1].address), std::string::npos) << refused;
+  EXPECT_NE(refused.err.find("these peers do not respond: " + nodes_[1].address), std::string::npos) << refused;
   EXPECT_EQ(ctl(nodes_[2], {"volume", "list"}).code, 0) << "it is not the cluster any more that it was";
   ASSERT_NO_FATAL_FAILURE(start_node(nodes_[1]));
   arm(nodes_[0], "probe.joined");
@@ -161,9 +161,9 @@ TEST_F(MgmtCommandFault, CommandInterrupted_SaysWhatItMeans) {
   settled();
   run(nodes_[0], {"backup", top_ + "/backup"});
   const std::pair<Line, std::string> changes[] = {
-      {{"volume", "set", "vol", "user.x", "1"}, "Given again, the command says which"},
+      {{"volume", "set", "vol", "user.x", "1"}, "Run the command again to find out whether the change was made"},
       // Another command each time, for there may have been changes since.
-      {{"restore", top_ + "/backup"}, "Without that it goes back to the backup once more"}};
+      {{"restore", top_ + "/backup"}, "Without that option, the backup is restored a second time"}};
   for (const auto& [change, meaning] : changes) {
     SCOPED_TRACE(change[0]);
     // A change that can be taken, and not be agreed on.
@@ -183,10 +183,10 @@ TEST_F(MgmtCommandFault, CommandInterrupted_SaysWhatItMeans) {
   const std::string said = read_text(top_ + "/ctl.err");
   const size_t id = said.find("--again=");
   ASSERT_NE(id, std::string::npos) << said;
-  const Line again = {"restore", top_ + "/backup", said.substr(id, said.find(',', id) - id)};
+  const Line again = {"restore", top_ + "/backup", said.substr(id, said.find('.', id) - id)};
   must(again);
   must({"volume", "set", "vol", "user.x", "1"});
-  EXPECT_EQ(run(nodes_[0], again), "restore: success: it was so already\n");
+  EXPECT_EQ(run(nodes_[0], again), "restore: success: no change was needed\n");
   EXPECT_EQ(settled().at("volumes").at("vol")[1].at("user.x"), "1");
 }
 

@@ -146,7 +146,8 @@ TEST_F(MgmtDiskFault, FullOnOneOfTwo_RefusalNamesIt) {
   fill(nodes_[1].state());
   Output refused;
   ASSERT_TRUE(eventually([&] { return (refused = set_much(nodes_[0])).code == 1; }, 60s));
-  EXPECT_NE(refused.err.find(" is full on " + nodes_[1].address + ". Make room there."), std::string::npos) << refused;
+  EXPECT_NE(refused.err.find(" is full on " + nodes_[1].address + ". Free some space there."), std::string::npos)
+      << refused;
   fs::remove(nodes_[1].state() + "/filler");
   EXPECT_TRUE(eventually([&] { return set(nodes_[0], "after").code == 0; }));
 }
@@ -195,7 +196,7 @@ TEST_P(BrickDiskFault, AwayAtTheFirstStart_NothingIsMadeInItsPlace) {
   const Output started = ctl(node, {"volume", "start", "vol"});
   EXPECT_EQ(started.code, 3) << started;
   const Output status = ctl(node, {"volume", "status", "vol"});
-  EXPECT_NE(status.out.find("Is its disk mounted?"), std::string::npos) << status;
+  EXPECT_NE(status.out.find("which is not mounted. Mount the disk."), std::string::npos) << status;
   EXPECT_TRUE(fs::is_empty(disk));
   ASSERT_EQ(shell(mount_disk).code, 0);
   EXPECT_TRUE(eventually([&] { return brick_pid(disk + "/brick") != 0; })) << ctl(node, {"volume", "status", "vol"});
@@ -266,7 +267,8 @@ TEST_F(MgmtDiskFault, DiskLied_NodeDoesNotVoteWithWhatItForgot) {
   ASSERT_EQ(back.code, 0) << back;
   ASSERT_NO_FATAL_FAILURE(start_node(node));
   EXPECT_TRUE(eventually([&] { return has(node, "value4"); }));
-  EXPECT_NE(read_text(node.dir + "/daemon.log").find("knows less than this node has promised"), std::string::npos);
+  EXPECT_NE(read_text(node.dir + "/daemon.log").find("is missing votes or entries that this server has"),
+            std::string::npos);
   EXPECT_TRUE(eventually([&] { return set(node, "after").code == 0; }));
 }
 
@@ -281,7 +283,7 @@ TEST_F(MgmtDiskFault, DiskIsReadOnly_ChangesAreRefusedInWordsAndReadsGoOn) {
   EXPECT_TRUE(eventually(
       [&] {
         refused = set(node, std::string(4000, 'x'));
-        return refused.err.find("this node's own log is closed: ") != std::string::npos;
+        return refused.err.find("this server cannot use its cluster log. ") != std::string::npos;
       },
       60s))
       << refused;
@@ -301,7 +303,7 @@ TEST_F(MgmtDiskFault, WritesFailOnOneOfTwo_RefusalNamesIt) {
   join_all();
   create_volume("vol");
   fill(under());
-  const std::string trouble = "and the log of " + nodes_[1].address + " is closed: ";
+  const std::string trouble = "but peer " + nodes_[1].address + " cannot use its cluster log. ";
   Output refused;
   EXPECT_TRUE(eventually(
       [&] {
@@ -339,8 +341,7 @@ TEST_F(MgmtDiskFault, WritesFail_TheOthersGoOnAndItSaysSo) {
     log = read_text(nodes_[2].dir + "/daemon.log");
     return log.find("derived_files_not_written reason=\"Could not write " + nodes_[2].state()) != std::string::npos;
   })) << log;
-  EXPECT_NE(log.find("log_closed reason=\"The disk of " + nodes_[2].state() + "/log does not take"), std::string::npos)
-      << log;
+  EXPECT_NE(log.find("log_closed reason=\"Cannot write to " + nodes_[2].state() + "/log ("), std::string::npos) << log;
   fs::remove(under() + "/filler");
   EXPECT_TRUE(eventually([&] { return has(nodes_[2], "299z"); }, 60s)) << read_text(nodes_[2].dir + "/daemon.log");
   EXPECT_FALSE(ended(nodes_[2]));

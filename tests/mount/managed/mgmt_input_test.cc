@@ -52,17 +52,16 @@ class MgmtInputTest : public MgmtWords {
 
 TEST_F(MgmtInputTest, WrongFlag_ExitsWith2) {
   for (const char* program : {"voldmgmt", "voldbrick", "voldcheck", "voldfs"}) {
-    expect_failure(run_program({program, "--nonsense"}), 2, "there is no flag \"--nonsense\"");
+    expect_failure(run_program({program, "--nonsense"}), 2, "unknown flag \"--nonsense\"");
     expect_failure(run_program({program, "--flagfile", top_ + "/none"}), 2, "No such file");
   }
   const auto with_file = [&](const std::string& text) {
     return run_program({"voldmgmt", "--flagfile=" + saved("a,b", text), "--version"});
   };
   EXPECT_EQ(with_file("\xef\xbb\xbf# flags\r\n--name = abc \r\n--nohelp\r\n").code, 0);
-  expect_failure(with_file("\xef\xbb\xbf# flags\n--nmae=abc\n"), 2,
-                 "line 2: there is no flag \"--nmae\". Did you mean");
-  expect_failure(with_file("--map_port=70000\n"), 2, "line 1: \"70000\" is not a value for --map_port");
-  expect_failure(with_file("--name\n"), 2, "line 1: --name needs a value");
+  expect_failure(with_file("\xef\xbb\xbf# flags\n--nmae=abc\n"), 2, "line 2: unknown flag \"--nmae\". Did you mean");
+  expect_failure(with_file("--map_port=70000\n"), 2, "line 1: \"70000\" is not a valid value for --map_port");
+  expect_failure(with_file("--name\n"), 2, "line 1: --name requires a value");
   expect_failure(with_file("--flagfile=" + top_ + "/a,b\n"), 2, "include each other");
   expect_failure(run_program({"voldmgmt", "--listen=nowhere"}), 2, "--listen");
 }
@@ -73,14 +72,14 @@ TEST_F(MgmtInputTest, ValueThatCanNeverWork_ExitsWith2) {
   const auto brick = [&](const std::string& flag) {
     return run_program({"voldbrick", "--path=" + top_, "--listen=127.0.0.2:24200", flag});
   };
-  expect_failure(brick("--listen=localhost:24200"), 2, "--listen names no address");
-  expect_failure(brick("--listen=300.1.1.1:24200"), 2, "--listen names no address");
+  expect_failure(brick("--listen=localhost:24200"), 2, "--listen requires a numeric IPv4 or IPv6 address");
+  expect_failure(brick("--listen=300.1.1.1:24200"), 2, "--listen requires a numeric IPv4 or IPv6 address");
   expect_failure(brick("--unix=" + long_path), 2, "--unix is too long");
   const auto node = [&](const std::string& flag) {
     return run_program({"voldmgmt", "--listen=127.0.0.2:24107", "--state_dir=" + top_ + "/var",
                         "--conf_dir=" + top_ + "/etc", "--run_dir=" + top_ + "/run", flag});
   };
-  expect_failure(node("--raft_port=24107"), 2, "the same port");
+  expect_failure(node("--raft_port=24107"), 2, "must use different ports");
   expect_failure(node("--state_dir=" + saved("file", "")), 2, "is not a directory");
   expect_failure(node("--run_dir=" + long_path), 2, "--run_dir is too long");
   expect_failure(node("--run_dir=" + top_ + "/caf\xe9"), 2, "is not UTF-8");
@@ -106,8 +105,8 @@ TEST_F(MgmtInputTest, TextThatCannotBeKept_IsRefusedWithASentence) {
   const Node& node = nodes_[0];
   expect_failure(ctl(node, {"volume", "set", "vol", "user.x", "caf\xe9"}), 1, R"("caf\xE9" is not UTF-8)");
   expect_failure(ctl(node, {"volume", "create", "v", spec(node, "b\n--init"), "force"}), 1, "control character");
-  expect_failure(ctl(node, {"volume", "get", "all", "all"}), 1, "Name one volume");
-  expect_failure(ctl(node, {"volume", "map", "all"}), 1, "Name one volume");
+  expect_failure(ctl(node, {"volume", "get", "all", "all"}), 1, "Specify a single volume");
+  expect_failure(ctl(node, {"volume", "map", "all"}), 1, "Specify a single volume");
   expect_failure(run_program({"voldctl", "map", "create", "--out=" + top_ + "/m", "v", "127.0.0.1:/\xe9"}), 1, "UTF-8");
   // The refusal shortens this key inside its last character, and is then part of the state.
   expect_failure(ctl(node, {"volume", "set", "vol", std::string(125, 'k') + "\xc3\xa9", "x"}), 1, "There is no option");

@@ -162,7 +162,9 @@ TEST_F(MgmtLagFault, OwnDaemonFreezesWhileItTakesAChange_CommandEnds) {
   create_volume("vol");
   freeze_at(nodes_[0], "change.begin", nodes_[0], [](const Output& output) {
     EXPECT_EQ(output.code, 1) << output;
-    EXPECT_NE(output.err.find("on all nodes alike. Given again, the command says which."), std::string::npos) << output;
+    EXPECT_NE(output.err.find("either on all servers or on none. Run the command again to find out whether"),
+              std::string::npos)
+        << output;
     EXPECT_TRUE(in_time(output.took, 60s));
   });
 }
@@ -240,7 +242,7 @@ TEST_F(MgmtRecoverFault, Three_TwoLost_OneGoesOn) {
   ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], {"volume", "list"}).code == 3; }));
   Output output = ctl(nodes_[0], {"peer", "recover", nodes_[1].address});
   EXPECT_EQ(output.code, 1);
-  EXPECT_NE(output.err.find("name it as well"), std::string::npos) << output;
+  EXPECT_NE(output.err.find("add it to the list"), std::string::npos) << output;
   output = ctl(nodes_[0], {"peer", "recover", nodes_[1].address, nodes_[2].address});
   ASSERT_EQ(output.code, 0) << output;
   EXPECT_TRUE(has(nodes_[0], "before"));
@@ -282,12 +284,12 @@ TEST_F(MgmtRecoverFault, Five_ThreeLost_TheTwoGoOnTogether) {
   if (!first_leads) {
     const Output behind = ctl(nodes_[0], command);
     EXPECT_EQ(behind.code, 1) << behind;
-    EXPECT_NE(behind.err.find("knows more than this node"), std::string::npos) << behind;
+    EXPECT_NE(behind.err.find("has a newer cluster state than this server"), std::string::npos) << behind;
   }
   command.push_back(nodes_[0].address);
   const Output alive = ctl(nodes_[1], command);
   EXPECT_EQ(alive.code, 1) << alive;
-  EXPECT_NE(alive.err.find("answers, so it is not lost"), std::string::npos) << alive;
+  EXPECT_NE(alive.err.find("is still responding, so it is not lost"), std::string::npos) << alive;
   command.pop_back();
   const size_t at = first_leads ? 0 : 1;
   const Output done = ctl(nodes_[at], command);

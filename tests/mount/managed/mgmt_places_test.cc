@@ -118,13 +118,13 @@ TEST_F(MgmtPlacesFault, SetAddress_PeerIsDown_IsSaidAndNotComplete) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));
   join_all();
   kill_node(nodes_[2]);
-  const std::string behind = "These peers have not heard of it yet: " + nodes_[2].address + ".";
+  const std::string behind = "These peers have not received the change yet: " + nodes_[2].address + ".";
   const Output renamed = ctl(nodes_[0], {"peer", "rename", nodes_[1].address, "second"});
   EXPECT_EQ(renamed.code, 3) << renamed;
   EXPECT_NE(renamed.err.find(behind + "\n"), std::string::npos) << renamed;
   const Output moved = ctl(nodes_[0], {"peer", "set-address", "second", "127.0.1.3"});
   EXPECT_EQ(moved.code, 3) << moved;
-  EXPECT_NE(moved.err.find(behind + " Do not move the node before they have"), std::string::npos) << moved;
+  EXPECT_NE(moved.err.find(behind + " Do not move the peer until they have"), std::string::npos) << moved;
 }
 
 TEST_F(MgmtPlacesFault, SetAddress_WithAnotherPort_ClusterGoesOn) {
@@ -177,7 +177,7 @@ TEST_F(MgmtPlacesFault, StandbyIsAwayWhileTheVotersMove_FindsThemByAnyPeerThatIt
 // Peers and mounts would look for the node in themselves.
 TEST_F(MgmtPlacesFault, AddressOfNoHostInParticular_IsRefused) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
-  const std::string why = " stands for all addresses of a host: say the one at which";
+  const std::string why = " is a wildcard address. Specify the address at which";
   for (const std::string address : {"0.0.0.0", "::"}) {
     const std::string refused = refusal_of((address == "::" ? "[::]" : address) + ":24107");
     EXPECT_NE(refused.find("voldmgmt: --listen: " + address + why), std::string::npos) << refused;
@@ -190,7 +190,8 @@ TEST_F(MgmtPlacesFault, AddressOfNoHostInParticular_IsRefused) {
 TEST_F(MgmtPlacesFault, ListenWithoutAPort_IsRefused) {
   for (const std::string listen : {"127.0.0.2", "127.0.0.2:1", "127.0.0.2:65536", "127.0.0.2:24107x"}) {
     const std::string refused = refusal_of(listen);
-    EXPECT_NE(refused.find("voldmgmt: --listen=" + listen + " is not ADDRESS:PORT"), std::string::npos) << refused;
+    EXPECT_NE(refused.find("voldmgmt: --listen=" + listen + " is invalid. Use ADDRESS:PORT"), std::string::npos)
+        << refused;
   }
 }
 
@@ -213,14 +214,16 @@ TEST_F(MgmtPlacesFault, FlagsEdited_AreHeededOrSaid) {
   EXPECT_EQ(port_of("vol"), 24200);
   // Its peers would look for it where it was.
   const auto doctor = [&] { return ctl(node, {"doctor", "--conf-dir=" + node.conf()}).out; };
-  EXPECT_NE(doctor().find("The daemon listens on 127.0.0.2:25107, and the cluster looks for it at 127.0.0.2:24107."),
+  EXPECT_NE(doctor().find("voldmgmt listens on 127.0.0.2:25107, but the cluster expects it at 127.0.0.2:24107."),
             std::string::npos)
       << doctor();
-  EXPECT_NE(doctor().find("-> voldctl peer set-address 127.0.0.2 127.0.0.2:25107"), std::string::npos) << doctor();
+  EXPECT_NE(doctor().find("-> To update the address, run: voldctl peer set-address 127.0.0.2 127.0.0.2:25107"),
+            std::string::npos)
+      << doctor();
   EXPECT_TRUE(eventually(
       [&] { return read_text(node.dir + "/daemon.log").find("peers_look_elsewhere") != std::string::npos; }));
   run(node, {"peer", "set-address", "127.0.0.2", "127.0.0.2:25107"});
-  EXPECT_EQ(doctor().find("looks for it at"), std::string::npos) << doctor();
+  EXPECT_EQ(doctor().find("expects it at"), std::string::npos) << doctor();
 }
 
 // As with two interfaces: which of them the default route leaves by may differ from one boot to the next.
@@ -261,11 +264,14 @@ TEST_F(MgmtPlacesFault, NoListenFlag_NodeStaysWhereItIsKnown) {
   const std::string name = ctl(node, {"pool", "list", "--json"}).json().at("peers")[0].at("name");
   const std::string mend = "peer set-address " + name + " 10.9.0.2:24107";
   const auto doctor = [&] { return ctl(node, {"doctor", "--conf-dir=" + node.conf()}).out; };
-  EXPECT_NE(doctor().find("-> voldctl " + mend), std::string::npos) << doctor();
+  EXPECT_NE(doctor().find("-> To update the address, run: voldctl " + mend), std::string::npos) << doctor();
   EXPECT_EQ(shell("ip address add 10.9.0.1/32 dev lo").code, 0);
-  EXPECT_NE(doctor().find("-> This host has that address: systemctl restart voldmgmt"), std::string::npos) << doctor();
+  EXPECT_NE(doctor().find("-> This server has the expected address. To use it, remove any other --listen from "
+                          "/etc/voldfs/voldmgmt.conf, and run: systemctl restart voldmgmt"),
+            std::string::npos)
+      << doctor();
   run(node, {"peer", "set-address", name, "10.9.0.2"});
-  EXPECT_EQ(doctor().find("looks for it at"), std::string::npos) << doctor();
+  EXPECT_EQ(doctor().find("expects it at"), std::string::npos) << doctor();
   ASSERT_TRUE(eventually([&] { return read_text(node.conf() + "/node.json").find("10.9.0.2") != std::string::npos; }));
   ASSERT_NO_FATAL_FAILURE(restart());
   EXPECT_NE(listens().find("10.9.0.2:24107"), std::string::npos) << listens();
@@ -356,7 +362,7 @@ TEST_F(MgmtCapabilitiesFault, ThoseOfTheUnit_AreEnough) {
   EXPECT_NE(read_text("/proc/" + std::to_string(node.pid) + "/status").find("CapEff:\t0000000000200002"),
             std::string::npos);
   const Output refused = create(node, former_);
-  EXPECT_NE(refused.err.find("it holds files of another volume"), std::string::npos) << refused;
+  EXPECT_NE(refused.err.find("it contains files of another volume"), std::string::npos) << refused;
   const Output created = create(node, others_ + "/brick");
   EXPECT_EQ(created.code, 0) << created;
   const pid_t starting =
@@ -371,12 +377,13 @@ TEST_F(MgmtCapabilitiesFault, ThoseOfTheUnit_AreEnough) {
   EXPECT_EQ(std::distance(fs::directory_iterator(node.dir + "/etc/bricks"), fs::directory_iterator()),
             2);  // its flags, and the note of its directory
   const Output doctor = ctl(node, {"doctor", "--conf-dir=" + node.dir + "/etc"});
-  EXPECT_THAT(doctor.out, testing::ContainsRegex("nobody serves it|is not up: see systemctl"));
+  EXPECT_THAT(doctor.out,
+              testing::ContainsRegex("no voldbrick process is running|is offline. For the cause, see systemctl"));
   EXPECT_EQ(doctor.out.find("Permission denied"), std::string::npos) << doctor;
   std::istringstream log(read_text(node.dir + "/daemon.log"));
   for (std::string line; std::getline(log, line);) {
     if (line.find("[error]") == std::string::npos) continue;
-    EXPECT_THAT(line, testing::HasSubstr("is not up: see systemctl"));
+    EXPECT_THAT(line, testing::HasSubstr("is offline. For the cause, see systemctl"));
   }
 }
 
@@ -387,7 +394,7 @@ TEST_F(MgmtCapabilitiesFault, WithoutOneOfTheUnit_BricksAreNotKnownOrNotMade) {
     without_ = each;
     ASSERT_NO_FATAL_FAILURE(add_nodes(1));
     const Node& node = nodes_.back();
-    const bool is_known = create(node, former_).err.find("it holds files of another volume") != std::string::npos;
+    const bool is_known = create(node, former_).err.find("it contains files of another volume") != std::string::npos;
     EXPECT_FALSE(is_known && create(node, others_ + "/" + each).code == 0);
   }
 }

@@ -43,7 +43,7 @@ TEST_F(MgmtProgress, Start_BrickDoesNotCome_IsSaidOnATerminalAlone) {
   const pid_t waiting = on_terminal(node, "volume start vol force", person),
               silent = on_terminal(node, "--mode=script volume start vol force", program),
               structured = on_terminal(node, "--json volume start vol force", json);
-  EXPECT_TRUE(eventually([&] { return has(person, "\rvolume start: vol: 0 of 1 bricks are up, waiting for "); }))
+  EXPECT_TRUE(eventually([&] { return has(person, "\rvolume start: vol: 0 of 1 bricks are online, waiting for "); }))
       << read_text(person);
   fs::rename(node.brick("elsewhere"), node.brick("vol-brick"));
   const int end = end_of(waiting);
@@ -71,7 +71,7 @@ TEST_F(MgmtProgress, BrickStart_ProcessHangs_IsSaidOnATerminalAlone) {
   EXPECT_TRUE(eventually([&] { return has(person, "\rbrick start: waiting until /"); })) << read_text(person);
   ::kill(brick, SIGCONT), ::kill(node.pid, SIGCONT);
   for (const pid_t each : {waiting, silent, structured}) EXPECT_EQ(end_of(each), 0);
-  EXPECT_TRUE(has(person, "\r\033[KThe brick " + path + " is served already.")) << read_text(person);
+  EXPECT_TRUE(has(person, "\r\033[KThe brick " + path + " is already running.")) << read_text(person);
   for (const std::string& quiet : {program, json}) EXPECT_FALSE(has(quiet, "\033[K")) << read_text(quiet);
 }
 
@@ -95,7 +95,7 @@ TEST_F(MgmtProgress, Probe_NodeTakesLong_IsSaid) {
   freeze(nodes_[1]);
   const std::string shown = top_ + "/shown";
   const pid_t probing = on_terminal(nodes_[0], "peer probe " + nodes_[1].address, shown);
-  EXPECT_TRUE(eventually([&] { return has(shown, "peer probe: " + nodes_[1].address + " is being asked"); }))
+  EXPECT_TRUE(eventually([&] { return has(shown, "peer probe: " + nodes_[1].address + " is joining the cluster"); }))
       << read_text(shown);
   ::kill(nodes_[1].pid, SIGCONT);
   end_of(probing);

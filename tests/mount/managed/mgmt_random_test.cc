@@ -43,7 +43,10 @@ class MgmtPartitionFault : public MgmtNodes {
     EXPECT_EQ(output.code, 1) << output;
     return output;
   }
-  static bool is_in_doubt(const Output& output) { return output.err.find("on all nodes alike") != std::string::npos; }
+  static bool is_in_doubt(const Output& output) {
+    return output.err.find("may or may not") != std::string::npos ||
+           output.err.find("either on all servers or on none") != std::string::npos;
+  }
 };
 
 TEST_F(MgmtPartitionFault, Three_OneCutOff_MinorityChangesNothingAndIsBroughtBack) {
@@ -139,7 +142,7 @@ TEST_F(MgmtPartitionFault, Two_RestoreTakenByALeaderThatIsAlone_IsNotSaidToBeUnd
   const bool happened = run(leader, {"volume", "list"}) != "vol\n";
   EXPECT_TRUE(is_in_doubt(restored) || !happened) << restored;
   // Another restore is another command.
-  EXPECT_EQ(is_in_doubt(restored), restored.err.find("Given again with --again=") != std::string::npos) << restored;
+  EXPECT_EQ(is_in_doubt(restored), restored.err.find("command again with --again=") != std::string::npos) << restored;
 }
 
 // Its port for the log is not let through, say.
@@ -152,11 +155,11 @@ TEST_F(MgmtPartitionFault, Two_ThirdDoesNotGetTheLog_HoldsUpNoOther) {
   const size_t first = id(nodes_[2]) < id(nodes_[3]) ? 2 : 3;  // which the leader comes to first
   const std::string third = nodes_[first].address, fourth = nodes_[5 - first].address;
   for (size_t i : {0, 1}) std::ofstream(faults(nodes_[i]) + "/cut/" + third + ".entries") << "";
-  for (const char* answer : {"It has not caught up yet", "is already a peer"}) {
+  for (const char* answer : {"The new peer has not received the cluster state yet", "is already a peer"}) {
     const Output probed = ctl(nodes_[0], {"peer", "probe", third});
     EXPECT_EQ(probed.code, 3) << probed;
     EXPECT_NE(probed.out.find(answer), std::string::npos) << probed;
-    EXPECT_NE(probed.err.find(third + " does not have the cluster's log yet"), std::string::npos) << probed;
+    EXPECT_NE(probed.err.find(third + " has not received the cluster state yet"), std::string::npos) << probed;
   }
   run(nodes_[0], {"peer", "probe", fourth});
   for (size_t i : {0, 1}) fs::remove(faults(nodes_[i]) + "/cut/" + third + ".entries");

@@ -35,7 +35,7 @@ TEST_F(MgmtRemote, EveryVerb_IsDoneThere) {
   const std::string &host = nodes_[0].address, backup = top_ + "/backup";
   const std::pair<std::vector<std::string>, std::string> verbs[] = {
       {{"peer", "probe", nodes_[1].address}, "success"},
-      {{"peer", "probe", host}, "It is " + host + " itself"},
+      {{"peer", "probe", host}, "That host is " + host + " itself"},
       {{"peer", "status"}, "Hostname: " + nodes_[1].address},
       {{"peer", "token"}, std::string(64, 'a')},
       {{"pool", "list"}, host},
@@ -79,7 +79,7 @@ TEST_F(MgmtRemote, NodeWithoutDaemon_AsksAnother) {
   Output output;
   EXPECT_TRUE(eventually([&] { return (output = ask_there({"volume", "list"})).code == 3; })) << output;
   EXPECT_EQ(output.out, "vol\n");
-  EXPECT_TRUE(has(output.err, "voldctl: 127.0.0.3: This node has no contact with a majority")) << output;
+  EXPECT_TRUE(has(output.err, "voldctl: 127.0.0.3: This server cannot reach a majority")) << output;
   const Output change = ask_there({"volume", "set", "vol", "user.x", "y"});
   EXPECT_TRUE(change.code == 1 && has(change.err, "voldctl: 127.0.0.3: volume set: vol: failed: Nothing was changed"))
       << change;
@@ -92,7 +92,7 @@ TEST_F(MgmtRemote, NodeWithoutDaemon_AsksAnother) {
                                                {"backup", top_ + "/backup"},
                                                {"volume", "set", "vol", "user.x", "y"}}) {
     output = ask_there(verb);
-    EXPECT_TRUE(output.code == 1 && output.out.empty() && has(output.err, "voldctl: 127.0.0.3 does not answer. "))
+    EXPECT_TRUE(output.code == 1 && output.out.empty() && has(output.err, "voldctl: 127.0.0.3 does not respond. "))
         << verb[0] << " " << output;
   }
   EXPECT_FALSE(fs::exists(top_ + "/backup"));
@@ -108,17 +108,17 @@ TEST_F(MgmtRemote, WhatIsInTheWay_IsSaid) {
     EXPECT_TRUE(output.code == 1 && output.out.empty()) << output;
     return output.err;
   };
-  EXPECT_TRUE(has(trouble("no-such-host.invalid"), "The host no-such-host.invalid has no address"));
-  EXPECT_TRUE(has(trouble("127.0.0.9"), "127.0.0.9 does not answer. Nobody listens at 127.0.0.9:24107"));
-  EXPECT_TRUE(has(trouble(host + ":1"), host + ":1 does not answer. Nobody listens at " + host + ":1,"));
-  EXPECT_TRUE(has(trouble(host, "stranger"), host + " is a node of another cluster"));
-  EXPECT_TRUE(has(trouble(host, "nothing"), "takes the cluster's secret"));
+  EXPECT_TRUE(has(trouble("no-such-host.invalid"), "Cannot resolve the host name no-such-host.invalid"));
+  EXPECT_TRUE(has(trouble("127.0.0.9"), "127.0.0.9 does not respond. Cannot connect to 127.0.0.9:24107"));
+  EXPECT_TRUE(has(trouble(host + ":1"), host + ":1 does not respond. Cannot connect to " + host + ":1."));
+  EXPECT_TRUE(has(trouble(host, "stranger"), host + " belongs to another cluster"));
+  EXPECT_TRUE(has(trouble(host, "nothing"), "requires the cluster's secret"));
   EXPECT_FALSE(fs::exists(top_ + "/nothing/secret")) << "none is made";
   freeze(nodes_[0]);
-  EXPECT_TRUE(has(trouble(host), host + " does not answer."));
+  EXPECT_TRUE(has(trouble(host), host + " does not respond."));
   ::kill(nodes_[0].pid, SIGCONT);
   const Output local = ask(host, {"brick", "start", "/x"});
-  EXPECT_TRUE(local.code == 2 && has(local.err, "of this machine alone")) << local;
+  EXPECT_TRUE(local.code == 2 && has(local.err, "work only locally")) << local;
 }
 
 TEST_F(MgmtRemote, NameWithSeveralAddresses_AnyWillDo) {

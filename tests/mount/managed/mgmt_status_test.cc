@@ -68,10 +68,10 @@ TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   }));
   // Of the node itself, and of the other.
   fs::permissions(nodes_[1].dir + "/etc/secret", fs::perms(0644));
-  EXPECT_TRUE(has(findings(nodes_[0], "can be read by others"), "chmod 600"));
+  EXPECT_TRUE(has(findings(nodes_[0], "is accessible to users other than root"), "chmod 600"));
   fs::permissions(nodes_[1].dir + "/etc/secret", fs::perms(0600));
   fs::create_directories(nodes_[0].state() + "/log.lost");
-  EXPECT_TRUE(has(findings(nodes_[0], "was set aside"), "rm -r"));
+  EXPECT_TRUE(has(findings(nodes_[0], "cluster configuration) was moved to"), "rm -r"));
   // A brick whose disk is not there.
   const std::string brick = nodes_[1].brick("vol-brick");
   ::kill(process_of_brick(brick).value_or(0), SIGKILL);
@@ -92,18 +92,19 @@ TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   ::kill(*server, SIGSTOP);
   const std::string at = brick + "/.voldfs/map.json", kept = read_text(at);
   std::ofstream(at) << map->to_json();
-  EXPECT_TRUE(has(findings(nodes_[0], "know nothing of each other"), "right one")) << ctl(nodes_[0], {"doctor"}).out;
+  EXPECT_TRUE(has(findings(nodes_[0], "two independent recoveries"), "which cluster to keep"))
+      << ctl(nodes_[0], {"doctor"}).out;
   std::ofstream(at) << kept;
   ::kill(process_of_brick(brick).value_or(0), SIGCONT);
   // A node that does not answer; and with no daemon at all.
   kill_node(nodes_[1]);
   EXPECT_TRUE(eventually([&] {
     const Output output = ctl(nodes_[0], {"doctor"});
-    return output.code == 1 && has(output.out, "Peer " + nodes_[1].address) && has(output.out, "does not answer") &&
+    return output.code == 1 && has(output.out, "Server " + nodes_[1].address) && has(output.out, "does not respond") &&
            has(output.out, "majority");
   }));
   kill_node(nodes_[0]);
-  EXPECT_TRUE(has(findings(nodes_[0], "voldmgmt does not run"), "systemctl start"));
+  EXPECT_TRUE(has(findings(nodes_[0], "voldmgmt is not running"), "systemctl start"));
 }
 
 TEST_F(MgmtStatusTest, Status_ClientsDetailTasks_ComeFromTheBricks) {
@@ -123,20 +124,20 @@ TEST_F(MgmtStatusTest, Status_ClientsDetailTasks_ComeFromTheBricks) {
   EXPECT_TRUE(eventually([&] { return bricks_answer(nodes_[0], 3); }));
   EXPECT_TRUE(eventually([&] {
     return has(ctl(nodes_[0], {"volume", "info", "other"}).err,
-               "Volume other does not exist, as far as is known here. This node has no contact with a majority");
+               "Volume other does not exist, as far as this server knows. This server cannot reach a majority");
   }));
   freeze(nodes_[0]);
   // More than its socket lets wait. Those who have given up wait there too.
   for (int i = 0; i < 70; ++i)
     EXPECT_FALSE(mgmt::http_call({nodes_[0].dir + "/run/voldmgmt.socket", "", 0, nullptr}, "GET", "/healthz", "", 1));
   EXPECT_TRUE(eventually([&] { return bricks_answer(nodes_[0], 3); }));
-  EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "status"}).err, "voldmgmt on this node does not answer"));
-  EXPECT_TRUE(
-      has(ctl(nodes_[0], {"volume", "stop", "vol"}).err, "Nothing was changed: voldmgmt on this node does not answer"));
-  EXPECT_TRUE(has(findings(nodes_[0], "voldmgmt"), "does not answer. -> Look into its log (journalctl -u voldmgmt)"));
+  EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "status"}).err, "voldmgmt on this server does not respond"));
+  EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "stop", "vol"}).err,
+                  "Nothing was changed: voldmgmt on this server does not respond"));
+  EXPECT_TRUE(has(findings(nodes_[0], "voldmgmt"), "does not respond. -> Check its log (journalctl -u voldmgmt)"));
   kill_node(nodes_[0]);
   EXPECT_TRUE(eventually([&] { return bricks_answer(nodes_[0], 3); }));
-  EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "status"}).err, "voldmgmt does not run on this node"));
+  EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "status"}).err, "voldmgmt is not running on this server"));
 }
 
 // A FUSE file system that nobody serves.
@@ -161,7 +162,7 @@ TEST_F(MgmtStatusTest, Status_DiskHangs_DaemonAnswersAndSaysSo) {
   const HungDisk hung(path);
   const mgmt::HttpTarget daemon{nodes_[0].dir + "/run/voldmgmt.socket", "", 0, nullptr};
   const auto status = mgmt::http_call(daemon, "GET", "/v1/status", "", 30'000);
-  EXPECT_TRUE(status && has(status->body, "does a disk of this node hang?"));
+  EXPECT_TRUE(status && has(status->body, "A disk of this server may be hung."));
   EXPECT_TRUE(mgmt::http_call(daemon, "GET", "/metrics", "", 30'000));
 }
 
@@ -178,7 +179,7 @@ TEST_F(MgmtStatusTest, DiskHangs_OtherBricksAreManagedAndDoctorNamesIt) {
     run(node, {"volume", "start", "other"});
     EXPECT_NE(brick_pid(node.brick("other-brick")), 0);
     const Output examined = ctl(node, {"doctor", "--json"});
-    EXPECT_TRUE(has(examined.out, "of volume vol: its disk does not answer")) << examined;
+    EXPECT_TRUE(has(examined.out, "of volume vol: its disk does not respond")) << examined;
     EXPECT_TRUE(eventually([&] {
       if (const pid_t other = brick_pid(node.brick("other-brick"))) ::kill(other, SIGKILL);
       return has(run(node, {"events"}), "brick.down");
@@ -197,8 +198,9 @@ TEST_F(MgmtStatusTest, Status_BrickHangs_IsNeitherUpNorDown) {
   ::kill(brick, SIGSTOP);
   const Output hung = ctl(nodes_[0], {"volume", "status"});
   EXPECT_EQ(hung.code, 3) << hung;
-  EXPECT_TRUE(has(hung.out, "?       " + std::to_string(brick)) && has(hung.out, "has not answered in time")) << hung;
-  EXPECT_TRUE(has(hung.err, "Nobody can say whether these bricks are up: " + spec(nodes_[0], "vol-brick"))) << hung;
+  EXPECT_TRUE(has(hung.out, "?       " + std::to_string(brick)) && has(hung.out, "did not respond in time")) << hung;
+  EXPECT_TRUE(has(hung.err, "These bricks do not respond, so their state is unknown: " + spec(nodes_[0], "vol-brick")))
+      << hung;
   EXPECT_FALSE(json_of(nodes_[0], {"volume", "status"}, 3).at("about").at("complete"));
   ::kill(brick, SIGCONT);
   EXPECT_TRUE(eventually([&] {
@@ -226,7 +228,8 @@ TEST_F(MgmtStatusTest, Status_HostIsOff_ItsBricksAreNotCalledDown) {
   const Output off = ctl(nodes_[0], {"volume", "status", "vol"});
   EXPECT_EQ(off.code, 3) << off;
   EXPECT_TRUE(has(off.out, "24200     ? ") && !has(off.out, " N ")) << off;
-  EXPECT_TRUE(has(off.err, "These peers do not answer: " + nodes_[1].address + ". Nobody can say")) << off;
+  EXPECT_TRUE(has(off.err, "These servers do not respond: " + nodes_[1].address + ". These bricks do not respond"))
+      << off;
   EXPECT_TRUE(status("unsure"));
   // A second; more on a busy machine.
   for (const char* kind : {"detail", "clients", "tasks"}) {
@@ -301,31 +304,32 @@ TEST_F(MgmtStatusTest, Reads_NoStateJson_AnswerFromWhatIsLeft) {
       const Output output = read(verb);
       EXPECT_EQ(output.code, 3) << output;
       EXPECT_TRUE(has(output.out, wanted)) << output;
-      EXPECT_TRUE(has(output.err, "voldmgmt does not run on this node, and " + state)) << output;
-      EXPECT_TRUE(whole ? has(output.err, "this is from its copy " + copy)
-                        : has(output.err, "from the maps of volumes that are left") &&
-                              has(output.err, "there may be more"))
+      EXPECT_TRUE(has(output.err, "voldmgmt is not running on this server, and " + state)) << output;
+      EXPECT_TRUE(whole ? has(output.err, "This output is based on the copy in " + copy)
+                        : has(output.err, "based on the volume maps found on this server") &&
+                              has(output.err, "volumes may be missing"))
           << output;
     }
     EXPECT_FALSE(has(read({"volume", "status"}).out, " ? ")) << "the other node's brick was asked too";
     EXPECT_EQ(read({"volume", "secret", "vol"}).out, secret);
     const Output other = read({"volume", "info", "other"});
-    EXPECT_TRUE(other.code == 1 && has(other.err, whole ? "other does not exist, as far as is known here. voldmgmt does"
-                                                        : "no map of a volume other is left"))
+    EXPECT_TRUE(other.code == 1 &&
+                has(other.err, whole ? "other does not exist, as far as this server knows. voldmgmt is"
+                                     : "has no volume map for other"))
         << other;
     for (const auto& [verb, wanted] : {std::pair{std::vector<std::string>{"peer", "status"}, nodes_[1].address},
                                        {{"pool", "list"}, nodes_[1].address},
                                        {{"webhook", "list"}, "http://127.0.0.1:1/"}}) {
       const Output peers = read(verb);
       EXPECT_TRUE(whole ? peers.code == 3 && has(peers.out, wanted)
-                        : peers.code == 1 && has(peers.err, "tell nothing of this"))
+                        : peers.code == 1 && has(peers.err, "do not contain this information"))
           << verb[0] << peers;
     }
   }
   ::kill(process_of_brick(node.brick("vol-brick")).value(), SIGKILL);
   Output none;
   EXPECT_TRUE(eventually([&] { return (none = read({"volume", "list"})).code == 1; }));
-  EXPECT_TRUE(has(none.err, "Start voldmgmt, or ask another node")) << none;
+  EXPECT_TRUE(has(none.err, "Start voldmgmt, or run the command on another server")) << none;
 }
 
 }  // namespace

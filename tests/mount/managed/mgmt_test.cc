@@ -57,18 +57,18 @@ TEST_F(MgmtFaultTest, One_DirectoryGoneBeforeTheBrickIsMade_IsSaidAndNotMadeAgai
   const auto says = [&](const std::string& what) {
     return eventually([&] { return status().find(what) != std::string::npos; });
   };
-  EXPECT_TRUE(says("ended with status 1")) << status();
+  EXPECT_TRUE(says("exited with status 1")) << status();
   take_brick_away(brick, away);
   EXPECT_TRUE(says("is missing. Is its disk mounted?")) << status();
   EXPECT_FALSE(fs::exists(brick));
   fs::create_directory(brick);  // the mount point
-  EXPECT_TRUE(says("is not the one that was there")) << status();
+  EXPECT_TRUE(says("is not the same directory as when")) << status();
   // With a daemon that could make it a brick.
   starter.join();
   kill_node(nodes_[0]);
   add_flag("--voldbrick=");
   ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
-  EXPECT_TRUE(says("is not the one that was there")) << status();
+  EXPECT_TRUE(says("is not the same directory as when")) << status();
   EXPECT_TRUE(fs::is_empty(brick));
   fs::remove(brick);
   fs::rename(away, brick);
@@ -170,7 +170,7 @@ TEST_F(MgmtFaultTest, Two_AllDaemonsKilled_ReadsAnswerAndBricksStay) {
     const auto begun = std::chrono::steady_clock::now();
     const Output output = ctl(nodes_[0], read);
     EXPECT_EQ(output.code, 3) << read[0] << output.err;
-    EXPECT_NE(output.err.find("does not run"), std::string::npos) << output.err;
+    EXPECT_NE(output.err.find("is not running"), std::string::npos) << output.err;
     EXPECT_FALSE(output.out.empty());
     EXPECT_TRUE(in_time(std::chrono::steady_clock::now() - begun, 5s));  // of a loaded machine; a second otherwise
   }
@@ -199,7 +199,7 @@ TEST_F(MgmtFaultTest, Two_OneStartsAloneAWeekLater_SaysHowOldItsKnowledgeIs) {
   for (const std::string& file : files) fs::last_write_time(file, fs::last_write_time(file) - kWeek);
   ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
   EXPECT_GE(ctl(nodes_[0], {"volume", "list", "--json"}).json().at("about").at("age_ms").get<int64_t>(), kWeek.count());
-  EXPECT_NE(ctl(nodes_[0], {"volume", "list"}).err.find("what it knows is 7 days old"), std::string::npos);
+  EXPECT_NE(ctl(nodes_[0], {"volume", "list"}).err.find("its information is 7 days old"), std::string::npos);
 }
 
 TEST_F(MgmtFaultTest, Two_OneDown_ChangeIsRefusedAtOnceAndNamesIt) {
@@ -209,7 +209,7 @@ TEST_F(MgmtFaultTest, Two_OneDown_ChangeIsRefusedAtOnceAndNamesIt) {
   kill_node(nodes_[1]);
   ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], {"volume", "info", "vol"}).code == 3; }));
   // What is read is marked with its age.
-  EXPECT_NE(ctl(nodes_[0], {"volume", "info", "vol"}).err.find("what it knows is "), std::string::npos);
+  EXPECT_NE(ctl(nodes_[0], {"volume", "info", "vol"}).err.find("its information is "), std::string::npos);
   const auto age_ms = [&] {
     return ctl(nodes_[0], {"volume", "list", "--json"}).json().at("about").at("age_ms").get<int64_t>();
   };
@@ -233,8 +233,9 @@ TEST_F(MgmtFaultTest, Three_HolderOfABrickIsDown_CreateIsRefusedAndNamesIt) {
   std::vector<std::string> create = {"volume", "create", "vol", spec(nodes_[0], "b"), spec(nodes_[2], "b"), "force"};
   const Output refused = ctl(nodes_[0], create);
   EXPECT_EQ(refused.code, 1);
-  EXPECT_NE(refused.err.find("Peer " + nodes_[2].address + ", which is to hold a brick, does not answer. Nothing was "),
-            std::string::npos)
+  EXPECT_NE(
+      refused.err.find("Peer " + nodes_[2].address + " does not respond, so its brick cannot be created. Nothing was "),
+      std::string::npos)
       << refused;
   EXPECT_EQ(run(nodes_[1], {"volume", "list"}), kNone);
   create[4] = spec(nodes_[1], "b");
@@ -314,7 +315,7 @@ TEST_F(MgmtFaultTest, Two_SnapshotOfOneIsDamaged_TheOtherGivesItTheLog) {
     // Without the .meta it is none, and the log before it may still be there.
     EXPECT_TRUE(fs::exists(victim.state() + "/log.lost") || what == std::string("meta removed"));
   }
-  EXPECT_NE(read_text(victim.dir + "/daemon.log").find("its checksum is not that of its content"), std::string::npos);
+  EXPECT_NE(read_text(victim.dir + "/daemon.log").find("its checksum does not match"), std::string::npos);
 }
 
 TEST_F(MgmtFaultTest, Probe_NodeOfAnotherClusterOrWithoutTheSecret_IsRefused) {

@@ -105,9 +105,10 @@ TEST_F(MgmtVerbsTest, Wrong_VerbOrNoDaemon_IsASentence) {
   const Node& node = nodes_[0];
   const Output unknown = ctl(node, {"volume", "destroy", "vol"});
   EXPECT_EQ(unknown.code, 2);
-  EXPECT_TRUE(has(unknown.err, "There is no `volume destroy`. `voldctl volume --help` lists")) << unknown;
-  EXPECT_TRUE(has(json_of(node, {"volume", "destroy", "vol"}, 2).value("error", ""), "There is no `volume destroy`"));
-  EXPECT_TRUE(has(ctl(node, {"volumes"}).err, "There is no \"volumes\". Did you mean `volume`?"));
+  EXPECT_TRUE(has(unknown.err, "Unknown command `volume destroy`. `voldctl volume --help` lists")) << unknown;
+  EXPECT_TRUE(
+      has(json_of(node, {"volume", "destroy", "vol"}, 2).value("error", ""), "Unknown command `volume destroy`"));
+  EXPECT_TRUE(has(ctl(node, {"volumes"}).err, "Unknown command \"volumes\". Did you mean `volume`?"));
   EXPECT_TRUE(has(ctl(node, {"peer"}).err, "A command is missing. `voldctl peer --help`"));
   const Output nameless = ctl(node, {"volume", "create"});
   EXPECT_EQ(nameless.code, 2);
@@ -124,14 +125,14 @@ TEST_F(MgmtVerbsTest, Wrong_VerbOrNoDaemon_IsASentence) {
        {std::vector<std::string>{"volume", "stop", "vol", "vol2"}, {"volume", "start", "vol", "forec"}}) {
     const Output output = ask(node, further);
     EXPECT_EQ(output.code, 2) << output;
-    EXPECT_TRUE(has(output.err, "the arguments are NAME [force], of one volume.")) << output;
+    EXPECT_TRUE(has(output.err, "the arguments are NAME [force], for a single volume.")) << output;
   }
   const Output disperse =
       ctl(node, {"volume", "create", "vol", "disperse", "2", spec(node, "a"), spec(node, "b"), "force"});
-  EXPECT_TRUE(has(disperse.err, "There is no `disperse`")) << disperse;
+  EXPECT_TRUE(has(disperse.err, "replicated volumes, not `disperse`")) << disperse;
   EXPECT_TRUE(
       has(ctl(node, {"volume", "create", "vol", "transport", "tcp", spec(node, "a"), spec(node, "a"), "force"}).err,
-          "was named twice"));
+          "was specified twice"));
   kill_node(nodes_[0]);
   for (const std::vector<std::string>& verb : {std::vector<std::string>{"peer", "token"},
                                                {"peer", "probe", "127.0.0.9"},
@@ -140,7 +141,8 @@ TEST_F(MgmtVerbsTest, Wrong_VerbOrNoDaemon_IsASentence) {
                                                {"volume", "log", "rotate", "vol"}}) {
     const Output output = ctl(node, verb);
     EXPECT_EQ(output.code, 1) << verb[0];
-    EXPECT_TRUE(has(output.err, "voldmgmt does not run on this node. Start it: systemctl start voldmgmt.")) << output;
+    EXPECT_TRUE(has(output.err, "voldmgmt is not running on this server. Start it with `systemctl start voldmgmt`."))
+        << output;
   }
   EXPECT_TRUE(has(ctl(node, {"doctor", "--conf-dir=" + node.dir + "/etc"}).out, "clocks      not examined"))
       << "nobody looked";
@@ -157,7 +159,7 @@ TEST_F(MgmtVerbsTest, Destruction_NobodyToAsk_ChangesNothing) {
     const Output output = ask(nodes_[0], verb);
     EXPECT_EQ(output.code, 1) << verb[0];
     EXPECT_TRUE(has(output.err, "nothing was changed")) << output.err;
-    EXPECT_EQ(has(output.err, "there are two clusters"), verb[1] == "recover") << output.err;
+    EXPECT_EQ(has(output.err, "there will be two clusters"), verb[1] == "recover") << output.err;
   }
   EXPECT_EQ(run(nodes_[0], {"volume", "list"}), "vol\n");
 }
@@ -190,7 +192,8 @@ TEST_F(MgmtVerbsTest, NotRoot_IsToldSo) {
                            "events", "doctor", "backup /dev/null"}) {
     const Output output = as_nobody(verb);
     EXPECT_EQ(output.code, 1) << verb << ": " << output;
-    EXPECT_TRUE(has(output.err, "voldmgmt on this node answers root alone") && has(output.err, "Run voldctl as root."))
+    EXPECT_TRUE(has(output.err, "voldmgmt on this server accepts commands only from root") &&
+                has(output.err, "Run voldctl as root."))
         << verb << ": " << output;
   }
   EXPECT_TRUE(has(as_nobody("brick start " + node.brick("vol-brick")).err, "Only root can start a brick."));
@@ -215,7 +218,7 @@ TEST_F(MgmtVerbsTest, Secret_VolumeMadeAnew_IsTheNewOne) {
   // What is left without a daemon may be old, and says so.
   kill_node(nodes_[0]);
   const Output old = ctl(node, {"volume", "secret", "vol"});
-  EXPECT_TRUE(old.code == 3 && old.out == before && has(old.err, "this is from its state directory")) << old;
+  EXPECT_TRUE(old.code == 3 && old.out == before && has(old.err, "based on the saved cluster state")) << old;
 }
 
 // As on a busy machine: the daemon does not say in time how the brick is, and its files do not have the volume yet.
@@ -261,9 +264,9 @@ TEST_F(MgmtVerbsTest, Host_ByAnyOfItsNames_IsThePeer) {
                                    "Brick3: " + spec(nodes_[1], "c"), "Brick4: " + spec(nodes_[1], "d")})
     EXPECT_TRUE(has(info, brick + "\n")) << info;
   const Output refused = ctl(nodes_[0], {"volume", "create", "more", "127.0.0.9:" + nodes_[0].brick("e"), "force"});
-  EXPECT_TRUE(has(refused.err, "Host 127.0.0.9 is not a peer of this cluster, which has ")) << refused;
+  EXPECT_TRUE(has(refused.err, "Host 127.0.0.9 is not a peer of this cluster (its peers are ")) << refused;
   EXPECT_TRUE(has(refused.err, "127.0.0.2") && has(refused.err, "127.0.0.3")) << refused;
-  EXPECT_TRUE(has(run(nodes_[0], {"peer", "probe", "own.example"}), "It is this node itself"));
+  EXPECT_TRUE(has(run(nodes_[0], {"peer", "probe", "own.example"}), "That host is this server itself"));
   // As `pool list` calls it.
   run(nodes_[0], {"peer", "rename", "localhost", "one"});
   run(nodes_[0], {"peer", "rename", "other", "two"});
@@ -301,7 +304,7 @@ TEST_F(MgmtVerbsTest, Probe_OfAPeerOrOfItself_IsDoneAlready) {
                   "is already a peer; its token was not needed"));
   const Output no_token = ctl(nodes_[0], {"peer", "probe", nodes_[1].address, "--token=b"});
   EXPECT_TRUE(no_token.code == 1 && has(no_token.err, "64 hexadecimal digits")) << no_token;
-  EXPECT_TRUE(has(run(nodes_[0], {"peer", "probe", nodes_[0].address}), "It is this node itself"));
+  EXPECT_TRUE(has(run(nodes_[0], {"peer", "probe", nodes_[0].address}), "That host is this server itself"));
 }
 
 TEST_F(MgmtVerbsTest, Detach_NodeIsAClusterOfItsOwnAgain) {

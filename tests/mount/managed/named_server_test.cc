@@ -60,15 +60,15 @@ TEST_F(NamedServer, TwoClustersHaveAVolumeOfOneName_TheNamedOneIsMounted) {
   fs::create_directory_symlink(own.state(), "/var/lib/voldfs");  // this machine is the first node
   ASSERT_TRUE(eventually([&] { return read_text(own.state() + "/state.json").find("\"vol\"") != std::string::npos; }));
 
-  EXPECT_THAT(mounted(other.address + ":/vol"), testing::HasSubstr("have another secret"));
-  EXPECT_THAT(mounted("127.0.0.62:/vol"), testing::HasSubstr("no server told"));
+  EXPECT_THAT(mounted(other.address + ":/vol"), testing::HasSubstr("use a different secret"));
+  EXPECT_THAT(mounted("127.0.0.62:/vol"), testing::HasSubstr("cannot get the configuration"));
   EXPECT_EQ(mounted("127.0.0.62:/vol", "backup-volfile-servers=" + own.address), "own");
 
   fs::create_directories("/etc/voldfs/secrets");
   fs::copy_file(other.state() + "/maps/vol.json.secret", "/etc/voldfs/secrets/vol");
   EXPECT_EQ(mounted(other.address + ":/vol"), "other");
   // The cache has the other cluster's map now.
-  EXPECT_THAT(mounted("127.0.0.62:/vol"), testing::HasSubstr("no server told"));
+  EXPECT_THAT(mounted("127.0.0.62:/vol"), testing::HasSubstr("cannot get the configuration"));
   for (const std::string& server : {std::string("localhost"), std::string("[::1]"), own.address, peer.address})
     EXPECT_EQ(mounted(server + ":vol"), "own") << server;
   EXPECT_EQ(mounted(other.address + ":/vol"), "other");
@@ -96,12 +96,12 @@ TEST_F(NamedServer, PeerWithoutABrick_GivesTheMapToHoldersOfTheSecret) {
   run(peer, {"volume", "start", "other"});
   run(peer, {"volume", "rotate-secret", "vol", "--period=1h"});
   EXPECT_EQ(mounted(source, fresh()), "own");
-  EXPECT_THAT(mounted(peer.address + ":/other", fresh()), testing::HasSubstr("no server told"));
+  EXPECT_THAT(mounted(peer.address + ":/other", fresh()), testing::HasSubstr("cannot get the configuration"));
 
   run(peer, {"volume", "stop", "vol"});
   EXPECT_THAT(mounted(source, fresh()), testing::HasSubstr("is stopped"));
   run(peer, {"volume", "rotate-secret", "vol", "finish"});
-  EXPECT_THAT(mounted(source, fresh()), testing::HasSubstr("no server told"));
+  EXPECT_THAT(mounted(source, fresh()), testing::HasSubstr("cannot get the configuration"));
 }
 
 TEST_F(NamedServer, DefaultPortOfGlusterfs_StandsForTheMapPort) {

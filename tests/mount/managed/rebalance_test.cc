@@ -153,9 +153,9 @@ TEST_F(RebalanceFault, RemovedBrick_OfTheRootsHome_IsForgotten_AlsoAfterARestore
   run(nodes_[0], {"backup", backup});
   const fs::path conf = brick_conf(0, "vol");
   volume("remove-brick", {old_brick(0), "start"});
-  EXPECT_THAT(run(nodes_[0], {"doctor"}), HasSubstr("is leaving the volume"));
+  EXPECT_THAT(run(nodes_[0], {"doctor"}), HasSubstr("is being removed from the volume"));
   EXPECT_THAT(volume("remove-brick", {old_brick(0), "status", "--watch"}), HasSubstr("completed"));
-  expect_refused("rebalance", {"start"}, "are leaving");
+  expect_refused("rebalance", {"start"}, "are being removed");
   volume("remove-brick", {old_brick(0), "commit"});
   expect_removed(brick(0, "vol"));
   EXPECT_TRUE(eventually([&] { return !fs::exists(conf); }));
@@ -174,13 +174,14 @@ TEST_F(RebalanceFault, RemovedBrick_OfTheRootsHome_IsForgotten_AlsoAfterARestore
 }
 
 TEST_F(RebalanceFault, BrickDown_RefusesAStartAndACommit_ButNotAStop) {
-  expect_refused("remove-brick", {old_brick(1), "force"}, "is up");
+  expect_refused("remove-brick", {old_brick(1), "force"}, "is online");
   volume("remove-brick", {old_brick(0), "start"});
   const fs::path away = lose(1);
-  expect_refused("remove-brick", {old_brick(0), "commit"}, nodes_[1].brick("vol-brick") + " does not answer");
+  expect_refused("remove-brick", {old_brick(0), "commit"},
+                 nodes_[1].brick("vol-brick") + " is offline or does not respond");
   EXPECT_THAT(ctl(nodes_[0], volume_words("rebalance", {"status"})).out, HasSubstr(" down "));
   volume("remove-brick", {old_brick(0), "stop"});
-  expect_refused("rebalance", {"start"}, "does not answer");
+  expect_refused("rebalance", {"start"}, "does not respond");
   fs::rename(away, brick(1, "vol"));
   ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], volume_words("rebalance", {"start", "force"})).code == 0; }));
   await_task();
@@ -192,7 +193,7 @@ TEST_F(RebalanceFault, TooLittleRoom_IsRefused) {
   in(top_, "mkdir small; truncate -s 32M small.img; mkfs.ext4 -q -m 0 small.img; mount -o loop small.img small");
   in(mnt_, "head -c 40M /dev/urandom > large");
   volume("add-brick", {nodes_[1].address + ":" + top_ + "/small/brick"});
-  expect_refused("remove-brick", {old_brick(0), old_brick(1), "start"}, "too little room");
+  expect_refused("remove-brick", {old_brick(0), old_brick(1), "start"}, "not enough free space");
   volume("stop");
   in(top_, "umount small");
   for (size_t node = 0; node < 2; ++node)  // the fixture would miss the third brick

@@ -147,7 +147,7 @@ using ReplicaLifeFaultSlow = ReplicaLifeFault;
 
 TEST_F(ReplicaLifeFault, DamagedCopy_IsRepairedAndTold_AndItsEntryIsListedAndDiscardedWithoutManagement) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
-  EXPECT_THAT(volume("quarantine vol"), HasSubstr("No replica that answers has anything"));
+  EXPECT_THAT(volume("quarantine vol"), HasSubstr("The quarantine is empty on every replica that responds"));
   volume("set vol brick.write-protect off");
   in(path("1:a"), "echo rot > a/f2");
   in(mnt_, "echo more >> a/f2");
@@ -168,7 +168,7 @@ TEST_F(ReplicaLifeFault, DamagedCopy_IsRepairedAndTold_AndItsEntryIsListedAndDis
     EXPECT_EQ(read_text(file), "rot\n");
   }
   tree_ = tree(mnt_);
-  expect_refused("quarantine vol restore " + id + " " + copy, "The entry stays");
+  expect_refused("quarantine vol restore " + id + " " + copy, "The entry is still in the quarantine");
   expect_refused("quarantine vol restore other " + copy, "Nothing was changed");
   expect_refused("quarantine vol discard " + id + " other", "Nothing was changed");
   EXPECT_EQ(attempt("quarantine vol discard").code, 2);
@@ -198,18 +198,18 @@ TEST_F(ReplicaLifeFault, Changes_WaitForBricksThatAnswerLate) {
 
 TEST_F(ReplicaLifeFault, Create_ChecksItsWordsAndBricks) {
   expect_refused("create vol replica 4 0:a 1:a 2:a 0:b force", "`replica 3`");
-  expect_refused("create vol replica 3x 0:a 1:a 2:a force", "takes a number");
+  expect_refused("create vol replica 3x 0:a 1:a 2:a force", "requires a number");
   expect_refused("create vol 0:a 1:a replica 2 force", "before the bricks");
   expect_refused("create vol replica 3 0:a 1:a force", "multiple of 3");
   in(top_, "mkdir -p " + path("0:c/d") + " " + path("1:c/d"));
-  expect_refused("create vol replica 2 0:c 1:c force", "both hold files");
+  expect_refused("create vol replica 2 0:c 1:c force", "both contain files");
   in(top_, "mkdir -p " + path("2:g/.glusterfs"));
   expect_refused("create vol replica 3 0:a 1:a 2:g force", "brick clean-glusterfs");
-  expect_refused("create vol replica 3 0:c 1:a 2:g force", "keep the other GlusterFS bricks");
-  expect_refused("create vol replica 3 arbiter 1 0:a 1:a 2:g force", "an arbiter stores no files");
+  expect_refused("create vol replica 3 0:c 1:a 2:g force", "leave the other GlusterFS bricks unchanged");
+  expect_refused("create vol replica 3 arbiter 1 0:a 1:a 2:g force", "An arbiter stores no files");
   EXPECT_THAT(volume("create vol replica 2 transport tcp 0:a 1:a 0:b 1:b force"),
-              testing::AllOf(HasSubstr("does not stay available"), HasSubstr("same disk")));
-  expect_refused("add-brick vol replica 3 2:a 2:g force", "it is not empty");
+              testing::AllOf(HasSubstr("is not highly available"), HasSubstr("same disk")));
+  expect_refused("add-brick vol replica 3 2:a 2:g force", "the directory is not empty");
   volume("add-brick vol replica 3 arbiter 1 2:a 2:b force");
   EXPECT_THAT(volume("info vol"), testing::AllOf(HasSubstr("Type: Distributed-Replicate"), HasSubstr("2 x (2 + 1) = 6"),
                                                  HasSubstr(path("2:b") + " (arbiter)")));
@@ -227,10 +227,10 @@ TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
   const std::string map = "--map=" + nodes_[0].state() + "/maps/vol.json";
   EXPECT_THAT(ctl(nodes_[0], {"brick", "init", "--path=" + path("2:a"), map, "--first-replica"}).err,
               HasSubstr("exists already"));
-  expect_said("doctor", "cannot be reached by its primary");
+  expect_said("doctor", "is not reachable from its primary");
   expect_said("doctor", "HOST:/PATH start");  // `commit force` would give up the checks of the new brick
-  expect_refused("remove-brick vol replica 1 0:a 1:a force", "down or not in sync");
-  expect_refused("reset-brick vol 0:a start", "would stop serving");
+  expect_refused("remove-brick vol replica 1 0:a 1:a force", "offline or out of sync");
+  expect_refused("reset-brick vol 0:a start", "would become unavailable");
   volume("replace-brick vol 2:a 1:b commit force");
   expect_said("doctor", "voldctl peer detach " + nodes_[2].address);
   run(nodes_[0], {"peer", "detach", nodes_[2].address});
@@ -279,7 +279,7 @@ TEST_F(ReplicaResetFault, Commit_KilledBetweenItsEntries_KeepsThePortWhenRepeate
   EXPECT_NE(attempt("reset-brick vol 2:a 2:a commit force").code, 0);
   ASSERT_TRUE(eventually([&] { return ended(nodes_[0]); }));
   start_node(nodes_[0]);
-  expect_said("doctor", "its reset is not finished");
+  expect_said("doctor", "its reset-brick has not finished");
   EXPECT_FALSE(fs::exists(path("2:a")));
   // The restarted node may still be reading its log.
   ASSERT_TRUE(eventually([&] { return attempt("reset-brick vol 2:a 2:a commit force").code != 1; }));
@@ -293,8 +293,8 @@ TEST_F(ReplicaLifeFault, NewReplica_OnTooSmallADisk_IsRefused) {
        fmt::format("mkdir {0}; mkfs.ext4 -q -b 4096 -I 256 {0}.img {1}; mount -o loop {0}.img {0}", path(disk), size));
   ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:d/a 1:d/a"));
   in(mnt_, "dd if=/dev/urandom of=large bs=1M count=9 conv=fsync");
-  expect_refused("replace-brick vol 1:d/a 2:d/a commit force", "too little room");
-  expect_refused("add-brick vol replica 3 2:d/a force", "too little room");
+  expect_refused("replace-brick vol 1:d/a 2:d/a commit force", "not enough free space");
+  expect_refused("add-brick vol replica 3 2:d/a force", "not enough free space");
   unmount(mnt_);
   in(top_, "umount -l */d");
 }
@@ -312,9 +312,9 @@ TEST_F(ReplicaLifeFault, Conversion_OfABrickOnAFullDisk_IsRefused) {
   };
   const std::string add = "add-brick vol replica 2 1:a force";
   leave(0, 8192);
-  expect_refused(add, "Make room on its disk");
+  expect_refused(add, "Free some space on its disk");
   leave(300, 100);
-  expect_refused(add, "Make room on its disk");
+  expect_refused(add, "Free some space on its disk");
   leave(130, 4400);
   volume(add);
   in(path("0:d"), "rm -r ballast");
@@ -342,7 +342,7 @@ TEST_F(ReplicaLifeFault, ReplaceBrickStart_NeedsTheNewDiskMounted) {
 
 TEST_F(ReplicaLifeFault, PlainVolume_GetsReplicas_AndLosesThemAgain) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
-  EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("without support for replicas"));
+  EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("does not support replication"));
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b"}));
   volume("add-brick vol replica 3 2:a force");
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b", "2:a"}));
@@ -360,7 +360,7 @@ TEST_F(ReplicaLifeFaultSlow, Conversion_UnderAMount_IsRefused) {
   const std::string add = "add-brick vol replica 2 1:a force";
   expect_refused(add, "is mounted on 127.");
   volume("stop vol");
-  expect_refused(add, "stopped while it had clients");
+  expect_refused(add, "stopped while clients were connected");
   volume("start vol");
   ASSERT_TRUE(eventually([&] { return create_error(mnt_ / "back") == 0; }));
   unmount(mnt_);
@@ -409,7 +409,7 @@ TEST_F(ReplicaLifeFaultSlow, MountThatComesAfterTheCommand_HoldsUpTheSwitch) {
   kill_node(nodes_[0]);  // so that the replicas do not hear of it yet
   const std::string leaving = spec(nodes_[0], "a");
   EXPECT_THAT(ctl(nodes_[1], {"volume", "remove-brick", "vol", "replica", "1", leaving, "force"}).err,
-              HasSubstr("still leaving"));
+              HasSubstr("still being removed"));
   mnt_ = mount("vol");
   unique_fd nameless(::open(mnt_.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
   ASSERT_EQ(::write(nameless.get(), "kept", 4), 4);
@@ -463,11 +463,12 @@ TEST_F(ReplicaLifeFaultSlow, AdoptedFiles_OutliveEveryDiskOfTheirSet) {
   volume("reset-brick vol 1:a start");
   volume("reset-brick vol 1:a start");  // It can be repeated, also while the brick is still the primary.
   kill_node(nodes_[1]);
-  ASSERT_TRUE(eventually(
-      [&] { return attempt("reset-brick vol 1:a 1:a commit").err.find("has not said what") != std::string::npos; }));
+  ASSERT_TRUE(eventually([&] {
+    return attempt("reset-brick vol 1:a 1:a commit").err.find("did not report the contents of") != std::string::npos;
+  }));
   start_node(nodes_[1]);
   ASSERT_TRUE(eventually([&] { return all_see("vol\n"); }));
-  EXPECT_THAT(volume("reset-brick vol 1:a 1:a commit"), HasSubstr("still the old replica"));
+  EXPECT_THAT(volume("reset-brick vol 1:a 1:a commit"), HasSubstr("still contains the old replica"));
   ASSERT_TRUE(settles());
   volume("reset-brick vol 1:a start");
   put_aside(path("1:a"));
@@ -491,7 +492,7 @@ TEST_F(ReplicaLifeFaultSlow, Sets_AreAddedRebalancedAndRemoved) {
   volume("rebalance vol start");
   ASSERT_TRUE(completes());
   EXPECT_NE(tree(path("2:b")), "");
-  expect_refused("remove-brick vol 0:a start", "whole replica sets");
+  expect_refused("remove-brick vol 0:a start", "all bricks of a replica set");
   volume("remove-brick vol 0:a 1:a 2:a start");
   lose("0:a");  // the next primary goes on
   ASSERT_TRUE(completes());
@@ -502,7 +503,7 @@ TEST_F(ReplicaLifeFaultSlow, Sets_AreAddedRebalancedAndRemoved) {
 TEST_F(ReplicaLifeFaultSlow, LostSet_IsGivenUp) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:a 1:a 1:b 2:b"));
   lose("1:b");
-  expect_refused("remove-brick vol 1:b 2:b force", "is up");
+  expect_refused("remove-brick vol 1:b 2:b force", "is online");
   lose("2:b");
   volume("remove-brick vol 1:b 2:b force");
   ASSERT_TRUE(comes_to_say([&] { return attempt("info vol"); }, "1 x 2 = 2"));
@@ -519,7 +520,7 @@ TEST_F(ReplicaLifeFaultSlow, AfterAForcedPromotion_TheOthersAreAddedAgain) {
   volume("promote vol 0:a --force");
   EXPECT_EQ(tree(mnt_), tree_);
   fs::rename(aside, path("1:a"));
-  expect_said("doctor", "left behind");
+  expect_said("doctor", "excluded from its set by a forced promotion");
   volume("replace-brick vol 2:a 2:b commit force");
   volume("reset-brick vol 1:a start");
   put_aside(path("1:a"));

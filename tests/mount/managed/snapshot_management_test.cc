@@ -72,8 +72,8 @@ TEST_F(SnapshotManagementFault, FirstSnapshot_TurnsThemOnForGood) {
   EXPECT_THAT(refusal({"volume", "set", "vol", "snapshot.keep", "3x1d"}), HasSubstr("snapshot config"));
   EXPECT_FALSE(is_protected());
   take("first");
-  EXPECT_THAT(refusal({"volume", "set", "vol", "features.snapshots", "off"}), HasSubstr("cannot be turned off"));
-  EXPECT_THAT(refusal({"volume", "reset", "vol", "features.snapshots"}), HasSubstr("cannot be turned off"));
+  EXPECT_THAT(refusal({"volume", "set", "vol", "features.snapshots", "off"}), HasSubstr("cannot be disabled"));
+  EXPECT_THAT(refusal({"volume", "reset", "vol", "features.snapshots"}), HasSubstr("cannot be disabled"));
   EXPECT_THAT(refusal({"volume", "set", "vol", "snapshot.keep", "often"}), HasSubstr("often"));
   volume("reset", {"all"});
   EXPECT_THAT(volume("info"), HasSubstr("features.snapshots: on"));
@@ -147,7 +147,7 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_DeletesOnlyByForce_AndOnlyWh
   take("emptied");
   EXPECT_THAT(refusal({"volume", "remove-brick", "vol", added, "commit"}), HasSubstr(added + ": later."));
   EXPECT_THAT(refusal({"volume", "remove-brick", "vol", spec(nodes_[1], "vol-brick"), "commit", "force"}),
-              HasSubstr("Name exactly"));
+              HasSubstr("Specify exactly the bricks"));
   EXPECT_THAT(snapshots(), HasSubstr("later"));
   const Output forced = ctl(nodes_[0], {"volume", "remove-brick", "vol", added, "commit", "force"});
   EXPECT_THAT(forced.out, HasSubstr("Deleted snapshots: later\n"));
@@ -193,7 +193,7 @@ TEST_F(SnapshotManagementFaultSlow, RemovalOfABrick_FileAppearsAfterItsMoverHasE
   auto searched = search.run(served, /*slice_ms=*/0);
   while (!searched && search.is_unfinished(served)) searched = search.run(served, 0);
   ASSERT_FALSE(searched);
-  EXPECT_THAT(searched.error(), HasSubstr("still has /stray,"));
+  EXPECT_THAT(searched.error(), HasSubstr("still contains /stray,"));
 
   volume("remove-brick", {leaving, "stop"});
   empty_brick(leaving);

@@ -108,7 +108,7 @@ TEST_F(WithoutManagementFault, FieldNotes_InputAndOutputAndReads_GoOn) {
     const Output read = ctl(nodes_[0], arguments);
     EXPECT_EQ(read.code, 3) << arguments[1] << read;
     EXPECT_THAT(read.out, HasSubstr(wanted)) << read;
-    EXPECT_THAT(read.err, HasSubstr("voldmgmt does not run")) << read;
+    EXPECT_THAT(read.err, HasSubstr("voldmgmt is not running")) << read;
     EXPECT_TRUE(in_time(read.took, kReadMax)) << arguments[1];
   }
   // And every one that changes says at once that it cannot.
@@ -164,7 +164,7 @@ TEST_F(WithoutManagementFault, KilledBrick_StartedByHand_MountsGoOn) {
   // Not twice.
   const Output twice = ctl(nodes_[0], {"brick", "start", brick(0, "vol"), "--conf-dir=" + nodes_[0].conf()});
   EXPECT_EQ(twice.code, 0);
-  EXPECT_THAT(twice.out, HasSubstr("is served already"));
+  EXPECT_THAT(twice.out, HasSubstr("is already running"));
 }
 
 // A process that was killed may take a while to end, and has the brick until then.
@@ -179,7 +179,7 @@ TEST_F(WithoutManagementFault, DyingBrick_StartedByHand_IsServedAgain) {
   ::kill(before, SIGKILL);
   const Output started = starting.get();
   EXPECT_EQ(started.code, 0) << started;
-  EXPECT_THAT(started.out, HasSubstr("is being served"));
+  EXPECT_THAT(started.out, HasSubstr("has started"));
   EXPECT_NE(pid(0), before);
   EXPECT_NE(pid(0), 0);
 }

@@ -133,7 +133,7 @@ TEST_P(WriteProtectionFault, DirectoriesAtTheTop_AreMovedAndRemoved) {
 
 TEST_P(WriteProtectionFault, UnmountedByHand_IsTold) {
   ASSERT_TRUE(lift_write_protection(brick_));
-  EXPECT_THAT(ctl(nodes_[1], {"volume", "status", "vol"}).out, HasSubstr("somebody has unmounted it"));
+  EXPECT_THAT(ctl(nodes_[1], {"volume", "status", "vol"}).out, HasSubstr("read-only mount was unmounted"));
   expect_serving();
 }
 
