@@ -16,9 +16,9 @@ Requires(post): systemd
 Recommends: logrotate
 
 %description
-Joins the disks of a few servers (bricks) into one file system.
-Files stay plain files on the bricks. This package holds the brick server, the
-management daemon, the mount, and the tools of the administrator.
+voldfs combines directories on several servers (bricks) into one file system.
+Files are stored as plain files on the bricks. This package contains the brick
+server, the management daemon, the FUSE client, and the administration tools.
 
 %install
 cp -a "%{tree}/." "%{buildroot}"
