@@ -29,9 +29,9 @@ class HealTarget {
       const auto served = channel_.receive().and_then([&](const auto& request) { return serve(request); });
       if (served) continue;
       if (const auto& path = applier_.path_without_space(); path && store::is_full(served.error())) {
-        channel_.abort(
-            "The quarantine does not have enough space to save the disputed copy of " + *path +
-            ". Free up disk space, or copy the entries that you need and then discard them with voldctl volume quarantine.");
+        channel_.abort("The quarantine does not have enough space to save the disputed copy of " + *path +
+                       ". Free up disk space, or copy the entries that you need and then discard them with "
+                       "voldctl volume quarantine.");
       }
       if (channel_.failure().empty()) channel_.abort("write " + applier_.failed_path(), served.error());
       return explain(channel_.failure());

@@ -37,8 +37,8 @@ class TimedFreeze {
   std::optional<Position> position_;
   mutable Mutex<LockLevel::kFreeze> mutex_;
   ConditionVariable changed_;
-  std::optional<std::chrono::steady_clock::time_point> deadline_
-      GUARDED_BY(mutex_);  // The deadline is set only while updates are frozen.
+  // The deadline is set only while updates are frozen.
+  std::optional<std::chrono::steady_clock::time_point> deadline_ GUARDED_BY(mutex_);
   bool is_ending_ GUARDED_BY(mutex_) = false;
   std::thread timer_;
 };
