@@ -29,9 +29,9 @@ set(CPACK_GENERATOR DEB)
 set(CPACK_SET_DESTDIR ON)  # for /etc, which is not below the prefix
 set(CPACK_PACKAGE_NAME voldfs)
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "distributed file system without a metadata server")
-set(CPACK_PACKAGE_DESCRIPTION "Joins the disks of a few servers (bricks) into one file system.
-Files stay plain files on the bricks. This package holds the brick server, the
-management daemon, the mount, and the tools of the administrator.")
+set(CPACK_PACKAGE_DESCRIPTION "voldfs combines directories on several servers (bricks) into one file system.
+Files are stored as plain files on the bricks. This package contains the brick
+server, the management daemon, the FUSE client, and the administration tools.")
 # A domain that never is one (RFC 2606): who hands out packages puts an address of their own here and in the changelog.
 set(CPACK_PACKAGE_CONTACT "The voldfs authors <voldfs@voldfs.invalid>")
 set(CPACK_INSTALL_PREFIX ${CMAKE_INSTALL_PREFIX})

@@ -4,13 +4,13 @@
 servers: []
 # The volume's name.
 volume: ""
-# What `voldctl volume secret` prints. Give it with --set-file, which keeps it off the command line.
+# The output of `voldctl volume secret`. Pass it with --set-file, which keeps it off the command line.
 secret: ""
 # The servers' map port, if it is not 24108.
 port: ""
 
-# The Secret that the chart makes of the values above, in the release's namespace. Without them it must exist already, with the keys
-# `source` (SERVER[,SERVER...]:/VOLUME), `secret` and perhaps `port`.
+# The name of the Secret that the chart creates from the values above, in the release's namespace. If those values are not set, the
+# Secret must already exist, with the keys `source` (SERVER[,SERVER...]:/VOLUME), `secret` and optionally `port`.
 secretName: voldfs
 
 storageClass:
@@ -19,15 +19,15 @@ storageClass:
   default: false
   # With Delete, deleting a claim removes its files. With Retain they stay. To change it later, delete the class first.
   reclaimPolicy: Delete
-  # Those of mount.voldfs(8), except the ones that name files or directories.
+  # The options of mount.voldfs(8), except the ones that name files or directories.
   mountOptions: []
 
-# The pod that makes, expands and deletes claims. nodeSelector, tolerations and resources are as in a pod.
+# The pod that creates, expands and deletes claims. nodeSelector, tolerations and resources are as in a pod.
 controller:
   nodeSelector: {}
   tolerations: []
   resources: {requests: {cpu: 10m, memory: 32Mi}}
-  # For each of csi-provisioner and csi-resizer.
+  # These apply to each of csi-provisioner and csi-resizer.
   sidecarResources: {requests: {cpu: 10m, memory: 32Mi}}
 
 # The pod on each node. Claims can be mounted only on the nodes where it runs.
@@ -40,7 +40,7 @@ node:
 # kubelet's --root-dir. It must not be a symbolic link.
 kubeletDir: /var/lib/kubelet
 
-# The default is the name that tools/csi/make-image gives: localhost/voldfs-csi:VERSION
+# The default is the image that tools/csi/make-image builds: localhost/voldfs-csi:VERSION
 image: ""
 provisionerImage: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
 resizerImage: registry.k8s.io/sig-storage/csi-resizer:v2.2.1

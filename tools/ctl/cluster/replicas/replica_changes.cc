@@ -56,7 +56,7 @@ Report await_outstanding(const Place& place, const std::string& name, Report rep
     }
     if (left.pending.empty() && !left.is_healing) break;
   }
-  add_pending(report, left.pending, "these bricks are not ready yet:");
+  add_pending(report, left.pending, "These bricks are not ready yet:");
   if (left.is_healing)
     add_note(report, "Some replicas are still out of sync. To show the progress of the heal: voldctl volume heal " +
                          name + " info");
