@@ -72,7 +72,8 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
       return write_flags(*fd, update.argument);
     case kSetXattr: return call_result(disk.setxattrat(*fd, "", name, update.data, 0));
     case kRemoveXattr:
-      if (disk.removexattrat(*fd, "", name) == 0 || errno == ENODATA) return {};  // such as the label of another host
+      // The attribute may have existed only on the primary's server.
+      if (disk.removexattrat(*fd, "", name) == 0 || errno == ENODATA) return {};
       return fail_errno();
     case kWrite:
       return disk.write_all(*fd, update.data, update.offset).map([&] { tree.note_written(first.key, update.size); });
@@ -82,12 +83,13 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
       return call_result(
           disk.fallocate(*fd, argument, static_cast<off_t>(update.offset), static_cast<off_t>(update.size)));
     case kFailedCall: return while_unprotected(*fd, [&] { return apply_failed_call(*fd, update); });
-    case kCopy: break;  // it has become a write
+    case kCopy: break;  // read_source() has turned it into a kWrite.
   }
   return fail(EBADMSG);
 }
 
-// Turns a kCopy into the kWrite that it stands for, with its data in `buffer`. False: the source has other bytes here.
+// Turns a kCopy into the equivalent kWrite, with its data in `buffer`. Returns false if the source contains different
+// bytes on this replica.
 Result<bool> read_source(DescriptorCache& descriptors, TreeUpdate& update, std::vector<std::byte>& buffer) {
   const FileRange& range = update.source.range;
   buffer.resize(range.size);
@@ -98,7 +100,7 @@ Result<bool> read_source(DescriptorCache& descriptors, TreeUpdate& update, std::
   return *size == range.size && digest_of_piece(buffer) == update.source.digest;
 }
 
-// None: the name is free, or its inode has no key.
+// Returns the key of the inode with this name, or an empty key if the name is free or its inode has no key.
 Result<InodeKey> occupant(Tree& tree, DescriptorCache& descriptors, const InodeKey& dir, const std::string& name) {
   const auto key = descriptors.get(dir).and_then([&](int fd) { return tree.key_at(fd, name.c_str()); });
   return !key && (key.error().code == ENOENT || key.error().code == ENODATA) ? InodeKey() : key;
@@ -112,13 +114,13 @@ bool makes_inode(const TreeUpdate& update) {
   return update.op == TreeUpdate::Op::kCreate || update.op == TreeUpdate::Op::kCreateWithState;
 }
 
-// The post-images of the inodes that were there before the update.
+// Returns the post-images of the inodes that existed before the update.
 std::span<const PostImage> existing_inodes(const TreeUpdate& update) {
   if (update.op == TreeUpdate::Op::kStore) return {};
   return std::span(update.inodes).first(makes_inode(update) ? 1 : update.inodes.size());
 }
 
-// Whether the operation can have turned the one owner and mode into the other.
+// Returns whether the operation can have changed the owner and mode from `before` to `after`.
 bool explains_rights(const TreeUpdate& update, const InodeStat& before, const InodeStat& after) {
   using enum TreeUpdate::Op;
   const auto sets = [&](uint64_t keeps) { return update.op == kSetOwner && !(update.offset & keeps); };
@@ -137,7 +139,8 @@ uint64_t size_after(const TreeUpdate& update, uint64_t before) {
   return extends ? std::max(before, update.offset + update.size) : before;
 }
 
-// A name that leads to another inode than at the primary. The system call would not refuse that by itself.
+// Checks for a name that refers to a different inode than on the primary. The system call would not detect that, and
+// would remove or replace the wrong inode.
 Result<std::optional<Conflict>> find_wrong_name(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
   using enum TreeUpdate::Op;
   const auto& inodes = update.inodes;
@@ -157,7 +160,8 @@ Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descr
   if (auto conflict = find_wrong_name(tree, descriptors, update); !conflict || *conflict) return conflict;
   for (const PostImage& image : existing_inodes(update)) {
     if (image.stat.links == 0 || image.key == store::kDotKey) continue;
-    // Somebody may be bringing what was moved out back in through a mount. These would destroy the source.
+    // If the inode was moved out of the brick, somebody may be copying it back through a mount. These operations would
+    // then destroy the source of that copy.
     const bool begins_writing = update.op == kTruncate || is_set_stat(update, TreeUpdate::kOnlyChecks);
     const bool loses_name = (update.op == kUnlink || update.op == kRename) && S_ISDIR(image.stat.mode);
     if (begins_writing) descriptors.drop(image.key);
@@ -171,12 +175,12 @@ Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descr
   return std::nullopt;
 }
 
-// Sets what depends on the primary's clock and caller, and checks the rest. The link count proves nothing, because a
-// backup on either disk may hold further links.
+// Sets the attributes that depend on the primary's clock and caller, and checks the type and size. The link count is
+// not checked, because a backup on either disk may have additional links.
 Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update,
                               const PostImage& image) {
   using enum TreeUpdate::Op;
-  if (image.key == store::kDotKey) return {};  // its attributes are each replica's own
+  if (image.key == store::kDotKey) return {};  // Its attributes are not replicated.
   const auto fd = image.stat.links != 0 ? descriptors.get(image.key) : -1;
   const auto present = image.stat.links != 0 ? fd.and_then(read_stat) : image.stat;
   if (!present) return fail(present.error());
@@ -195,14 +199,15 @@ Result<void> repeat_with_reserve(SecondaryReserve& reserve, const TreeUpdate& up
                                  const SecondaryReserve::Change& call) {
   using enum TreeUpdate::Op;
   using enum store::Reserve::Purpose;
-  constexpr uint64_t kRecordBytesMax = 4096;  // more is a user's data, which must leave room for removals
+  // A larger write is a user's data, which must leave the last part of the reserve for removals.
+  constexpr uint64_t kRecordBytesMax = 4096;
   reserve.refill();
   if (update.op != kWrite && update.op != kStore && update.op != kAllocate) return reserve.run(kUpkeep, call);
   return reserve.run_repeatable(update.size > kRecordBytesMax ? kNewName : kUpkeep, call);
 }
 
-// A power loss can leave holes in the files that a primary maps, and heal takes a short one for zeros. With all their
-// blocks, this replica can map them as they are if it becomes primary on a full disk.
+// A power loss can leave holes in the files that a primary maps, and a heal treats a short hole as zeros. Allocating
+// all their blocks now lets this replica map the files even if it becomes primary on a full disk.
 void allocate_mapped_files(int dot) {
   const store::RootScope root;
   std::vector<std::string> paths = names_in(dot, "sessions").value_or(std::vector<std::string>());
@@ -256,7 +261,8 @@ Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> 
   }
   for (const PostImage& image : decoded->inodes)
     if (done && decoded->op != kStore) done = apply_post_image(tree_, *descriptors_, *decoded, image);
-  // A new inode inherits from its directory, and a rename takes whatever has the name here.
+  // A new inode inherits attributes from its directory, and a rename moves whichever inode has the name on this
+  // replica. So neither result can be trusted if the directory was modified out of band.
   if (done && (makes_inode(*decoded) || decoded->op == kRename))
     done = notes.propagate_unverified_level(decoded->inodes[0].key, decoded->inodes[1].key);
   if (done && decoded->op == kRename && (decoded->argument & RENAME_EXCHANGE))

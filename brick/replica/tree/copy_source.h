@@ -8,9 +8,15 @@
 #include "brick/base/result.h"
 #include "brick/replica/tree/item.h"
 
-// The bytes that each replica copies by itself (docs/design/replication.md, "Copies within a set").
+// Types for replicating copy_file_range(2) without sending the data (docs/design/replication.md, "Copies within a
+// set").
+//
+// Every replica already has the source file, so the primary's update only names the source range, and each replica
+// copies from its own disk. A damaged source would make the copies differ unnoticed. To prevent that, all replicas
+// first read the range and compare digests, and each update also carries the digest of the bytes that it copies.
 namespace voldfs::replica {
 
+// A range of bytes in a file. The struct is sent over the network as it is.
 struct FileRange {
   InodeKey file;
   uint64_t offset = 0, size = 0;
@@ -20,26 +26,28 @@ struct FileRange {
 };
 static_assert(sizeof(FileRange) == 32);
 
-// What a kCopy update has instead of data.
+// The source of a kCopy update, which is sent in place of the data.
 struct CopySource {
   FileRange range;
-  uint64_t digest = 0;  // of the primary's bytes there
+  uint64_t digest = 0;  // The digest_of_piece() of the primary's bytes in the range.
 };
 static_assert(sizeof(CopySource) == 40);
 
-// What the replicas in sync have found in a range that is to be copied.
+// The result of comparing a source range on all replicas that are in sync. Except with kShared, the data is sent.
 enum class SourceState : uint8_t {
-  kShared,        // each can copy its own
-  kUnknown,       // they could not be compared
-  kOtherSuspect,  // a secondary cannot read it, or stands alone with its bytes
-  kOwnSuspect,    // the primary stands alone with its bytes
+  kShared,        // Each replica can copy from its own disk.
+  kUnknown,       // The replicas could not be compared.
+  kOtherSuspect,  // A secondary cannot read the range, or its bytes differ from those of the others.
+  kOwnSuspect,    // A secondary has different bytes, and none has the same bytes as the primary.
 };
 
-// Of at most kUpdateDataMax bytes. `before`: that of the pieces before them.
+// Returns the digest of a piece of at most kUpdateDataMax bytes. `before` is the digest of the preceding pieces.
 uint64_t digest_of_piece(std::span<const std::byte> piece, uint64_t before = 0);
 
-// Fills the buffer from that offset on, unless the file ends first. Returns the number of bytes.
+// Fills the buffer with the file's bytes from `offset` on. Returns the number of bytes, which is smaller than the
+// buffer only at the end of the file.
 using RangeReader = std::function<Result<size_t>(std::span<std::byte>, uint64_t offset)>;
+// Reads the range in pieces of kUpdateDataMax bytes, and returns their chained digest or the first error of `read`.
 Result<uint64_t> digest_of_range(const FileRange& range, const RangeReader& read);
 
 }  // namespace voldfs::replica

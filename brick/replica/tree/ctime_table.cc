@@ -67,20 +67,21 @@ Result<void> CtimeTable::lower_unverified_level(const InodeKey& key, UnverifiedL
   return save(slot, noted);
 }
 
-// A Change leaves InFlight only after it has written its note, for which it needs the slot's lock.
+// This cannot race with the replica's own change: a Change leaves InFlight only after it has written its note, and
+// writing the note requires the slot's lock.
 UnverifiedLevel CtimeTable::assess(int fd, const InodeKey& key, bool notes_out_of_band_change) {
-  if (key == store::kDotKey) return UnverifiedLevel::kNone;  // the replica's local files move its ctime
+  if (key == store::kDotKey) return UnverifiedLevel::kNone;  // The replica's local files move its ctime.
   Slot& slot = slot_of(key);
   const MutexLock lock(slot.mutex);
   const Note noted = load(slot, key);
   const auto unverified =
       static_cast<UnverifiedLevel>(std::min(noted.unverified, static_cast<uint32_t>(UnverifiedLevel::kAll)));
   struct stat status {};
-  if (::fstat(fd, &status) != 0) return unverified;  // whoever uses the inode meets the error
+  if (::fstat(fd, &status) != 0) return unverified;  // The code that uses the inode will get the error.
   const Timestamp own{status.st_ctim.tv_sec, status.st_ctim.tv_nsec};
   if (explains(noted, own) || in_flight_.contains(key)) return unverified;
   if (status.st_nlink == 0 && keys_.is_indexed(key) == false)
-    return UnverifiedLevel::kNone;  // an update has removed it
+    return UnverifiedLevel::kNone;  // An update has removed the inode.
   if (notes_out_of_band_change) {
     const Note out_of_band{own, own.seconds, static_cast<uint32_t>(own.nanoseconds),
                            static_cast<uint32_t>(UnverifiedLevel::kAll)};
@@ -104,7 +105,7 @@ Result<void> CtimeTable::renew(int fd, const InodeKey& key, const std::optional<
   return save(slot, noted);
 }
 
-// The note's own time counts too, because the clock may have been set back.
+// The ctime in the note must not be after watched_from_ either, because the clock may have been set back.
 bool CtimeTable::explains(const Note& note, const Timestamp& own) const {
   return note.own == own || std::max(note.own, own) <= watched_from_;
 }

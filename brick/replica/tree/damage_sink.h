@@ -6,29 +6,41 @@
 
 namespace voldfs::replica {
 
-// Hears of damage that a primary's requests meet. A call may wait, and end the term, so that the successor runs the
-// request again. This class itself ignores all. Any thread, outside of any change.
+// The interface through which RecordingDisk reports the damage that requests find in the primary's copy of the files.
+// It keeps the policy (docs/design/damage.md) out of the code that makes system calls. DamageResponse is the real
+// implementation, and the default methods ignore all damage.
+//
+// A call may block while the replicas compare their copies. It may also hand over the primary role to a replica with an
+// intact copy, which then runs the request again. Any thread may call the methods, but not while it is inside a change
+// (between UpdateSink::begin() and end()).
 class DamageSink {
  public:
   virtual ~DamageSink() = default;
 
-  // False: this copy of the inode must not be served.
+  // Returns false if this copy of the inode must not be served, because it is marked as withheld.
   virtual bool admits(const InodeKey&) { return true; }
+  // Reports that the item cannot be read from this replica's disk.
   virtual void on_unreadable(const Item&) {}
-  // The inode's record leads to nothing (Tree::is_lost). Returns whether that is damage.
+  // Reports that the inode is in the index but cannot be opened (see Tree::is_lost()), or has been moved out of the
+  // brick. Returns true if that is damage, and false if the inode should be treated as removed.
   virtual bool on_lost_inode(const InodeKey&) { return false; }
-  // Another program has put something into the directory, and no comparison has moved that into the quarantine.
+  // Reports that another program has created an entry in the directory, and that no comparison has moved the entry into
+  // the quarantine (the folder in which a replica keeps such files for the administrator).
   virtual void on_foreign_entry(int /*dir*/, const InodeKey&) {}
-  // The inode is more in doubt than `tolerated`, or is a directory with an entry that has no key. True: the copies
-  // were compared, and this one stands. False: there is no other to compare with. EIO: it must not be used.
+  // Compares the copies of an inode before a request uses it. It is called if the inode's unverified level is above
+  // `tolerated`, or if the inode is a directory with an entry that has no key. Returns true if the copies were compared
+  // and this one may be used, and false if there is no other copy to compare with. Fails with EIO if this copy must not
+  // be used.
   virtual Result<bool> verify_before_use(int /*fd*/, const InodeKey&, UnverifiedLevel /*tolerated*/) { return false; }
-  // See store::Disk.
+  // Compares the copies of the item before a rebalance moves it. See store::Disk::check_copies() for the errors.
   virtual Result<void> check_copies(const Item&) { return {}; }
-  // Another replica's copy may be damaged. Does not wait.
+  // Reports that another replica's copy may be damaged. The comparison runs in the background.
   virtual void suspect_other_copies(const InodeKey&) {}
-  // The other replicas have read other data. EIO: this copy must not be used.
+  // Reports that the other replicas have read different data for the item, and waits until the copies are compared.
+  // Fails with EIO if this copy must not be used.
   virtual Result<void> verify_own_copy(const Item&) { return {}; }
 
+  // Returns a shared sink that ignores all damage.
   static DamageSink& none() {
     static DamageSink sink;
     return sink;

@@ -8,16 +8,24 @@
 
 namespace voldfs::replica {
 
-// Keeps the most recently used inodes of a tree open. A descriptor stays valid until its inode is dropped or opened
-// again for writing, or kAppliedInodesOpenMax others have been used. One thread.
+// Keeps the most recently used inodes of a Tree open, so that a secondary does not have to open an inode by its key for
+// every update. UpdateApplier owns the cache. The class is not thread-safe.
+//
+// The cache owns the descriptors that it returns. A descriptor stays valid until its inode is dropped, replaced or
+// reopened for writing, or until kAppliedInodesOpenMax other inodes have been used.
 class DescriptorCache {
  public:
   explicit DescriptorCache(const Tree& tree) : tree_(tree) {}
 
+  // Returns a descriptor of the inode, and opens the inode for reading if necessary. The errors are those of
+  // Tree::open_inode().
   Result<int> get(const InodeKey& key);
-  // Of a regular file, even a protected one.
+  // Returns a writable descriptor of a regular file, even if the file is immutable or append-only.
   Result<int> get_writable(const InodeKey& key);
-  int peek(const InodeKey& key);  // -1: it is not open
+  // Returns the cached descriptor, or -1 if the inode is not open.
+  int peek(const InodeKey& key);
+  // Takes ownership of `fd` and returns it. It replaces the entry with the same key, or else the least recently used
+  // one.
   int put(const InodeKey& key, unique_fd fd, bool is_writable);
   void drop(const InodeKey& key);
 
@@ -26,7 +34,7 @@ class DescriptorCache {
     InodeKey key;
     unique_fd fd;
     bool is_writable = false;
-    uint64_t last_use = 0;
+    uint64_t last_use = 0;  // The value of uses_ at the last access.
   };
 
   Entry* find(const InodeKey& key);

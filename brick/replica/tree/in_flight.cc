@@ -10,7 +10,8 @@
 namespace voldfs::replica {
 
 struct InFlight::File {
-  // A key or a position. `second` is 0 while it is absent or half stored.
+  // A key or a position. `second` is 0 while the pair is unused or only partly stored, so a kill never leaves a mix of
+  // two values.
   struct Pair {
     std::atomic<uint64_t> term, second;
 

@@ -10,10 +10,19 @@
 
 namespace voldfs::replica {
 
-// The inodes that this replica is changing right now, and the last position at which it was exact. Both are also
-// stored into a mapped file, which outlives a kill but not a power loss. Any thread.
+// Tracks the inodes that this replica is changing at the moment, and the last position in the primary's stream of
+// updates that its files matched exactly.
+//
+// A replica records an inode's ctime after each change, and treats any other ctime as the work of another program (see
+// CtimeTable). Between the system call and that record, the ctime is wrong for a harmless reason, and this class tells
+// the two cases apart. Its state is also stored in the memory-mapped file `in-flight`, so that the next process can do
+// the same after a kill. No change waits for it to be synced, so it cannot be relied on after a power loss.
+//
+// The Tree owns the object. At startup, the Journal calls open(), recovers the leftover inodes, and calls clear().
+// After that, CtimeTable::Change calls add() and remove() around each change. Any thread may call any method.
 class InFlight {
  public:
+  // The state that the previous process has left in the file.
   struct Leftovers {
     Position position;
     std::vector<InodeKey> inodes;
@@ -24,16 +33,19 @@ class InFlight {
   InFlight(const InFlight&) = delete;
   InFlight& operator=(const InFlight&) = delete;
 
-  // Maps the file in `folder`, and returns what the last process has left there. Call it while nothing changes.
+  // Maps the file in `folder`, and returns its content. Call it while no change is in progress.
   Result<Leftovers> open(int folder);
-  // Call when the inodes of those remains are dealt with.
+  // Erases the leftover inodes from the file, once the caller has recovered them.
+  // REQUIRES: open() has succeeded.
   void clear();
 
-  // An inode may be added several times. Returns the place for remove().
+  // Adds an inode, and returns the place to pass to remove(). The same inode may be added several times. Only the first
+  // kInFlightStoredMax places are stored in the file.
   size_t add(const InodeKey& inode);
   void remove(size_t place);
   bool contains(const InodeKey& inode) const;
 
+  // Stores the position in the file. An empty Position means that the files match no position.
   void set_position(const Position& position);
 
  private:
@@ -42,8 +54,8 @@ class InFlight {
   void set(size_t place, const InodeKey& inode) REQUIRES(mutex_);
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  std::vector<InodeKey> inodes_ GUARDED_BY(mutex_);  // none: a free place
-  File* file_ GUARDED_BY(mutex_) = nullptr;
+  std::vector<InodeKey> inodes_ GUARDED_BY(mutex_);  // An empty key marks a free place.
+  File* file_ GUARDED_BY(mutex_) = nullptr;          // Null until open() has succeeded.
 };
 
 }  // namespace voldfs::replica

@@ -25,7 +25,8 @@ constexpr uint32_t kReplicatedFlags =
 
 bool is_file_or_directory(mode_t mode) { return S_ISREG(mode) || S_ISDIR(mode); }
 
-// The first two hold a checksum of the inode's number. The others are second names that XFS lists for the ACLs.
+// Returns whether the attribute is never replicated. The key and `security.evm` contain a checksum that depends on the
+// inode number. The other two are aliases that XFS lists for the ACLs.
 bool is_local_xattr(std::string_view name) {
   return name == store::kXattrKey || name == "security.evm" || name == "trusted.SGI_ACL_FILE" ||
          name == "trusted.SGI_ACL_DEFAULT";
@@ -52,7 +53,8 @@ Result<XattrMap> read_xattr_map(int fd) {
   return xattrs;
 }
 
-// Frees room before it takes any, because ext4 has one block for all attributes of an inode.
+// Removes and shrinks attributes before it adds or grows any, because ext4 has only one block for all attributes of an
+// inode.
 Result<void> write_xattr_map(int fd, const XattrMap& wanted) {
   const auto present = read_xattr_map(fd);
   if (!present) return fail(present.error());
@@ -168,7 +170,7 @@ Result<void> write_flags(int fd, uint32_t flags) {
   return call_result(store::Disk::plain().set_flags(fd, static_cast<int>(wanted)));
 }
 
-// A new owner clears capabilities, and an ACL changes the mode. That decides the order.
+// The order of the steps matters, because changing the owner clears capabilities, and setting an ACL changes the mode.
 Result<void> write_state(int fd, const InodeState& wanted) {
   const store::RootScope root;
   auto present = read_stat(fd);
@@ -188,7 +190,8 @@ Result<void> write_state(int fd, const InodeState& wanted) {
 
 Result<unique_fd> make_inode(int dir, const char* name, const InodeStat& stat, const std::string& target) {
   const store::RootScope root;
-  const mode_t permissions = stat.mode & (ACCESSPERMS | S_ISVTX);  // the set-id bits wait for the owner
+  // The set-id bits are set later, once the inode has its owner.
+  const mode_t permissions = stat.mode & (ACCESSPERMS | S_ISVTX);
   if (S_ISREG(stat.mode)) return open_result(::openat(dir, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, permissions));
   const int made = S_ISDIR(stat.mode)   ? ::mkdirat(dir, name, permissions)
                    : S_ISLNK(stat.mode) ? ::symlinkat(target.c_str(), dir, name)

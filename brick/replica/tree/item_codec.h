@@ -10,12 +10,13 @@
 
 namespace voldfs::replica {
 
-// Items follow each other without a count, so encoded lists can be concatenated.
+// Appends the items in the format of docs/reference/replica-updates.md, "Items". The format has no count, so encoded
+// lists can be concatenated.
 void encode_items(std::span<const Item> items, std::vector<std::byte>& append_to);
-// EBADMSG: the bytes are not a list of valid items.
+// Decodes all of `bytes`. Fails with EBADMSG if they are not a list of valid items.
 Result<std::vector<Item>> decode_items(std::span<const std::byte> bytes);
 
-// Whether `name` is one component of a path, other than "." and "..".
+// Returns whether `name` is a single valid component of a path, other than "." and "..".
 bool is_entry_name(std::string_view name);
 
 }  // namespace voldfs::replica

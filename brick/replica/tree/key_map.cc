@@ -25,7 +25,7 @@ namespace {
 
 constexpr char kSaltFile[] = "salt";
 
-// The key and its checksum. No more fits beside the id into an inode of 256 bytes on ext4.
+// The key and its checksum. A larger value would not fit beside the file's id in a 256-byte inode on ext4.
 using KeyAttribute = std::array<std::byte, sizeof(InodeKey) + sizeof(uint32_t)>;
 
 struct IndexRecord {
@@ -38,7 +38,7 @@ struct IndexRecord {
   }
 };
 
-// struct file_handle, with room for its flexible array.
+// Has the layout of struct file_handle, with space for its flexible array.
 struct HandleArgument {
   unsigned size;
   int type;
@@ -60,8 +60,8 @@ Result<unique_fd> open_by_handle(int root, const KernelHandle& handle, int flags
   for (unsigned tries = 1;; ++tries) {
     auto fd = open_result(::open_by_handle_at(root, argument.get(), flags | O_NOFOLLOW | O_CLOEXEC));
     if (!fd && fd.error().code == ENOENT) return fail(ESTALE);
-    // ENOMEM also comes while the inode's number is being given to a new file (fs/inode.c, iget_locked). Only another
-    // try tells that from a lack of memory, in which the inode must not pass for removed.
+    // The kernel also returns ENOMEM while it reuses the inode number for a new file (fs/inode.c, iget_locked). Only a
+    // retry distinguishes that from a real lack of memory, in which the inode must not be treated as removed.
     if (fd || fd.error().code != ENOMEM || tries == kHandleTriesMax) return fd;
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
@@ -200,7 +200,8 @@ Result<unique_fd> KeyMap::open_inode(const InodeKey& key, int flags, mode_t type
   return fd;
 }
 
-// A removal zeroes the record while it still holds the inode open. So the record is read last.
+// A removal erases the record while it still has the inode open. Reading the record last therefore ensures that a
+// concurrent removal is not mistaken for a loss.
 Result<bool> KeyMap::is_lost(const InodeKey& key) {
   const auto fd = open_inode(key, O_PATH, 0);
   if (fd || fd.error().code != ESTALE) return fd.map([](const unique_fd&) { return false; });

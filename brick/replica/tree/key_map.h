@@ -13,36 +13,50 @@
 
 namespace voldfs::replica {
 
-// A file handle of name_to_handle_at(2). It includes the inode's generation, so it never fits a later inode.
+// A file handle from name_to_handle_at(2). It includes the inode's generation, so it never opens a later inode that
+// reuses the number.
 struct KernelHandle {
-  uint8_t size = 0;  // 0: none
+  uint8_t size = 0;  // A size of 0 means that there is no handle.
   uint8_t type = 0;
   std::array<uint8_t, 28> bytes{};
 
   bool operator==(const KernelHandle&) const = default;
 };
 
-// Translates between inodes and keys for a Tree, whose methods say more. An inode's extended attribute decides what its
-// key is, and the index only helps to find the inode. The attribute has a checksum of the inode's handle and the
-// index's salt, so it is void on a copy and under a new index. Any thread.
+// Translates between the inodes of one replica and their keys, which identify an inode on all replicas of a set.
+//
+// The two directions are stored separately. An extended attribute of the inode contains its key, and is authoritative.
+// The index, a KeyTable, maps the key to a kernel file handle, and only serves to find the inode. If a power loss has
+// erased a record of the index, the record is restored from the attribute when the inode is next accessed by name.
+//
+// The attribute also has a checksum of the key, the inode's handle and a random salt that belongs to the index. It is
+// therefore invalid on a copy of the file, as made by `cp -a`, and after create() has started a new index.
+//
+// The Tree owns the KeyMap, and tree.h documents the methods that have the same names there. Any thread may call any
+// method.
 class KeyMap {
  public:
-  // `folder` is `.voldfs/replica`. Replaces the index with an empty one.
+  // Replaces the index and the other per-key tables with an empty index that has a new salt. `folder` is
+  // `.voldfs/replica`.
   static Result<void> create(int folder);
+  // `root` is the brick's directory, and must outlive the KeyMap.
   static Result<std::unique_ptr<KeyMap>> open(int root, int folder);
 
   Result<unique_fd> open_inode(const InodeKey& key, int flags, mode_t type);
   Result<bool> is_lost(const InodeKey& key);
   Result<bool> is_indexed(const InodeKey& key);
   Result<InodeKey> key_at(int at, const char* name);
+  // Returns the inode's key. If the inode has none, it gets the result of `make_key`. That function runs under the lock
+  // of the inode's slot, so two threads cannot assign different keys to one inode.
   Result<InodeKey> ensure_key(int fd, const std::function<Result<InodeKey>()>& make_key);
   Result<void> enroll(int fd, const InodeKey& key);
   Result<void> forget(const InodeKey& key);
   KeyTable& index() { return index_; }
 
  private:
-  // Caches one inode whose attribute and record agree. The mutex also covers the attribute of each inode that hashes to
-  // the slot. It is taken before the index's locks, and a thread holds one at most.
+  // One entry of the cache, for an inode whose attribute and index record agree. The mutex also protects the attribute
+  // of every inode whose handle hashes to this slot. It is taken before the locks of the index, and a thread holds at
+  // most one slot's mutex.
   struct Slot {
     Mutex<LockLevel::kAboveLeaf> mutex;
     KernelHandle handle GUARDED_BY(mutex);
@@ -52,13 +66,16 @@ class KeyMap {
   KeyMap(int root, int mount_id, unique_fd tables, uint64_t salt)
       : root_(root), mount_id_(mount_id), salt_(salt), index_(std::move(tables)) {}
 
-  // EXDEV: it is mounted below the brick.
+  // Fails with EXDEV if the inode is mounted inside the brick.
   Result<KernelHandle> handle_at(int at, const char* name) const;
   Slot& slot_of(const KernelHandle& handle);
   void evict(const KernelHandle& handle);
   uint32_t checksum(const KernelHandle& handle, const InodeKey& key) const;
+  // Fails with ENODATA if the attribute is missing or has a wrong checksum.
   Result<InodeKey> read_attribute(int fd, const KernelHandle& handle) const;
   Result<bool> is_linked_with_key(const KernelHandle& handle, const InodeKey& key) const;
+  // Returns the inode's key from the cache or the attribute, and restores its index record if necessary. Fails with
+  // ENODATA if the inode has no key, or if the index shows that another existing inode has taken the key.
   Result<InodeKey> load(Slot& slot, int fd, const KernelHandle& handle) REQUIRES(slot.mutex);
   Result<void> assign(Slot& slot, int fd, const KernelHandle& handle, const InodeKey& key) REQUIRES(slot.mutex);
 

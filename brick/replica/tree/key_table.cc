@@ -25,7 +25,8 @@ bool is_absent_record(const KeyTable::Record& record) { return record == KeyTabl
 
 off_t record_offset(uint64_t serial) { return static_cast<off_t>(serial * sizeof(KeyTable::Record)); }
 
-// A change of credentials costs more than the write. So it is made only to reach the blocks that are kept for root.
+// Changing credentials costs more than the write itself. So this switches to root only on a full disk, in order to use
+// the blocks that are reserved for root.
 Result<void> write_table_record(int table, uint64_t serial, const KeyTable::Record& record) {
   const auto write = [&] {
     return store::Disk::plain().write_all(table, std::as_bytes(std::span(&record, 1)), record_offset(serial));
@@ -40,7 +41,8 @@ Result<unique_fd> open_table_file(int folder, const std::string& name, bool crea
   if (create) {
     const store::RootScope root;
     auto made = open_result(::openat(folder, name.c_str(), kFlags | O_CREAT, 0600));
-    if (made) store::disable_copy_on_write(made->get());  // so that a full disk can remove files
+    // Overwriting in place lets the replica remove files on a full disk.
+    if (made) store::disable_copy_on_write(made->get());
     return made;
   }
   auto table = open_result(::openat(folder, name.c_str(), kFlags));
@@ -48,7 +50,7 @@ Result<unique_fd> open_table_file(int folder, const std::string& name, bool crea
   return open_result(::openat(folder, name.c_str(), kFlags & ~O_RDWR));
 }
 
-// Appends the table's keys from `next` on, until `keys` has `count`.
+// Appends the table's keys from `next` on, until `keys` has `count` elements.
 Result<void> collect_keys(int table, InodeKey next, size_t count, std::vector<InodeKey>& keys) {
   std::array<KeyTable::Record, kRecordsInBlock> block{};
   while (keys.size() < count) {

@@ -13,7 +13,7 @@ MetadataWatch::MetadataWatch(int root, KeyTable& index) : root_(root), index_(in
   has_index_shrunk();
 }
 
-// Any other error is the concern of disk_health().
+// Errors other than a missing file are ignored here, because disk_health() detects them.
 bool MetadataWatch::check_erased() {
   const auto is_gone = [this](const std::pair<const char*, unique_fd>& file) {
     struct stat named {};

@@ -9,15 +9,23 @@
 
 namespace voldfs::replica {
 
-// Notices that another program has removed or replaced a running replica's own files. The open ones would go on
-// working, and a missing part of the index would say that clients have removed its inodes. Any thread.
+// Detects that another program has removed or replaced the metadata files of a running replica: its lock file, its
+// journal or its inode index. Such a replica is called "erased", and counts as a failed disk until it restarts.
+//
+// The replica would not notice the loss otherwise, because its open descriptors continue to work. That is dangerous: a
+// missing part of the index looks as if clients had removed those inodes, and a heal would then remove them from the
+// other replicas too.
+//
+// The Tree owns the watch, which has no thread of its own. The replica calls check_erased() when it checks its disk,
+// and before risky steps such as a heal. Any thread may call any method.
 class MetadataWatch {
  public:
-  // Both outlive it.
+  // `root` is the brick's directory. Both arguments must outlive this object.
   MetadataWatch(int root, KeyTable& index);
 
-  // Looks at the disk. Once true, both stay true.
+  // Examines the files, and returns whether any of them has been lost. Once it has returned true, it always does.
   bool check_erased();
+  // Returns whether check_erased() has found a loss. It performs no I/O.
   bool is_erased() const { return is_erased_.load(); }
 
  private:
@@ -25,8 +33,10 @@ class MetadataWatch {
 
   const int root_;
   KeyTable& index_;
-  std::vector<std::pair<const char*, unique_fd>> files_;  // by path; open, so that no other file gets their numbers
-  std::atomic<uint64_t> records_ = 0;                     // that the index has spanned at some time
+  // The watched files with their paths. They are kept open, so that no replacement can reuse their inode numbers.
+  std::vector<std::pair<const char*, unique_fd>> files_;
+  // The number of records that the index spanned at an earlier check.
+  std::atomic<uint64_t> records_ = 0;
   std::atomic<bool> is_erased_ = false;
 };
 

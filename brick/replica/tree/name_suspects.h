@@ -10,17 +10,28 @@
 
 namespace voldfs::replica {
 
-// The files of which a power cut may have taken a name from this disk. A link makes its file dirty, and a rename the
-// directory that the file leaves. So they are those that were dirty at the cut, or lay in a directory that was. Any
-// thread.
+// The set of files ("suspects") that may have lost a name on this disk because all replicas lost power.
+//
+// A power loss can undo a link or a rename that was not synced yet, and the name check (scrub) later restores such
+// names from the other bricks. Until then, a file whose last name a client removes may still be needed under a lost
+// name. The store asks RecordingDisk::may_have_lost_name() about such a file, and can free it at once if it is not a
+// suspect.
+//
+// The set is derived from the dirty-region log, in which a replica durably records an inode before it changes the
+// inode. A link makes its file dirty, and a rename makes the source directory dirty. So the suspects are the files that
+// were dirty at the power loss, and the files in directories that were dirty. Those directories are not listed in
+// advance. Instead, a file is added when it leaves one of them.
+//
+// The primary creates the set at the start of its term, and passes it to its RecordingDisk. Any thread may call any
+// method.
 class NameSuspects {
  public:
-  // Nothing is known, and so each file is one.
+  // Creates a set that contains every file, for the case that nothing is known.
   NameSuspects() = default;
-  // Inodes from `first_new` on were made after the cut.
+  // `dirty` has the keys that were dirty at the power loss. The keys from `first_new` on were assigned afterwards.
   NameSuspects(RangeSet<InodeKey> dirty, const InodeKey& first_new) : first_new_(first_new), keys_(std::move(dirty)) {}
 
-  // Call before `inode` loses its name in `dir`.
+  // Adds `inode` to the set if `dir` was dirty. Call it before `inode` loses its name in `dir`.
   void note_leaving(const InodeKey& dir, const InodeKey& inode) {
     if (!first_new_ || inode >= *first_new_) return;
     const MutexLock lock(mutex_);
@@ -30,7 +41,8 @@ class NameSuspects {
     else keys_.add_joined(inode, next);
   }
 
-  // For a file that has lost its last name.
+  // Returns whether the file is a suspect. The answer is valid only for a file that has lost its last name, because
+  // only then has note_leaving() seen all of its directories.
   bool contains(const InodeKey& file) const {
     if (!first_new_) return true;
     const MutexLock lock(mutex_);
@@ -38,7 +50,7 @@ class NameSuspects {
   }
 
  private:
-  const std::optional<InodeKey> first_new_;
+  const std::optional<InodeKey> first_new_;  // Empty if every file is a suspect.
   mutable Mutex<LockLevel::kLeaf> mutex_;
   RangeSet<InodeKey> keys_ GUARDED_BY(mutex_);
 };

@@ -59,7 +59,7 @@ void PageReader::start() {
   ::io_uring_queue_exit(ring.get());
 }
 
-// It fails only if the counter is full, and then the thread is awake.
+// The write fails only if the counter is full, and in that case the thread is already awake.
 void PageReader::wake() const { ::eventfd_write(wakeup_.get(), 1); }
 
 void PageReader::run() {

@@ -14,21 +14,27 @@ struct io_uring;
 
 namespace voldfs::replica {
 
-// Brings pages of files into the page cache, many at once, through one io_uring and its thread. Where the kernel
-// refuses that, the caller's thread reads. An error is left to whoever needs the page. Any thread.
+// Loads pages of files into the page cache in the background, many at once, for the Prefetcher. It reads one byte of
+// each page and discards it. Errors are ignored, because the code that later needs the page will get them itself.
+//
+// The first read() sets up an io_uring and a thread that serves it. If that fails, for example because the kernel
+// forbids io_uring, read() reads the page on the caller's thread instead. Any thread may call read().
 class PageReader {
  public:
   struct Page {
     std::shared_ptr<const unique_fd> file;
     uint64_t offset = 0;
-    std::shared_ptr<void> waiter;  // is released when the page is there
+    // This reference is released when the read has finished. To wait for several pages, give them all the same pointer
+    // with a deleter that signals completion.
+    std::shared_ptr<void> waiter;
   };
 
   PageReader();
-  ~PageReader();  // waits for all pages
+  ~PageReader();  // Waits for all queued reads.
   PageReader(const PageReader&) = delete;
   PageReader& operator=(const PageReader&) = delete;
 
+  // Queues the page, and normally returns without waiting for it.
   void read(Page page);
 
  private:
@@ -39,12 +45,14 @@ class PageReader {
 
   void start();
   void run();
-  bool submit_waiting(size_t& in_flight);  // false: it is to stop, and nothing waits
+  // Moves queued pages into the ring, and adds their number to `in_flight`. Returns false if the reader is stopping and
+  // the queue is empty.
+  bool submit_waiting(size_t& in_flight);
   void wake() const;
 
   std::once_flag started_;
-  std::unique_ptr<io_uring> ring_;  // null: there is none
-  unique_fd wakeup_;                // an eventfd
+  std::unique_ptr<io_uring> ring_;  // Null before the first read, and if io_uring is unavailable.
+  unique_fd wakeup_;                // An eventfd that wakes the thread.
   Mutex<LockLevel::kLeaf> mutex_;
   std::deque<Page> waiting_ GUARDED_BY(mutex_);
   bool is_stopping_ GUARDED_BY(mutex_) = false;

@@ -39,14 +39,14 @@ void Prefetcher::read_entry(int dir, const char* name) const {
   const auto key = inode ? tree_.key_of(inode.get()) : fail(ENOENT);
   if (!key) return;
   read_notes(inode.get(), *key);
-  tree_.digests().get(*key);  // a removal erases it
+  tree_.digests().get(*key);  // Removing the inode will erase this record.
 }
 
 void Prefetcher::start_pages(unique_fd file, const Item& item, const std::shared_ptr<void>& waiter) {
   struct stat status {};
   if (::fstat(file.get(), &status) != 0 || !S_ISREG(status.st_mode)) return;
   const auto size = static_cast<uint64_t>(status.st_size);
-  // Even a whole page needs the part of the extent tree that maps it.
+  // Even a write of whole pages needs the part of the extent tree that maps them, and SEEK_DATA loads that part.
   if (item.begin < size) ::lseek(file.get(), static_cast<off_t>(item.begin), SEEK_DATA);
   ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_RANDOM);
   const auto shared = std::make_shared<const unique_fd>(std::move(file));

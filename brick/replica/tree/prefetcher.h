@@ -12,18 +12,26 @@ namespace voldfs::replica {
 
 class Tree;
 
-// Reads what a change of some items will need, so that the change itself, for which all replies wait, finds it in
-// memory: the inodes with their records and notes, the entries, and the pages that are written in part. An error is
-// left to the change. Any thread, as root.
+// Reads into memory what an upcoming change will need: the inodes with their index records and ctime notes, the
+// directory entries, and the pages that will be partly overwritten.
+//
+// All replies of a replica set wait for a change in progress, and a secondary applies changes one at a time, so a
+// change that has to read the disk stalls every client. On disks with seek latency, the primary therefore announces the
+// items of a change first, and all replicas prefetch them while only that one request waits
+// (docs/design/replication.md, "Prefetching"). The primary calls read(), and a secondary calls start().
+//
+// Errors are ignored, because the change will get them itself. Any thread that runs as root may call any method.
 class Prefetcher {
  public:
   explicit Prefetcher(const Tree& tree) : tree_(tree) {}
 
-  // Waits for the inodes and entries. The pages come later, and hold `waiter` until then.
+  // Reads the inodes and entries, and starts to read the pages. Each page holds a reference to `waiter` until it has
+  // been read.
   void start(std::span<const Item> items, const std::shared_ptr<void>& waiter);
-  // Waits for all.
+  // Like start(), but also waits for the pages.
   void read(std::span<const Item> items);
-  uint64_t count() const { return count_.load(); }  // of changes
+  // Returns the number of changes that have been prefetched.
+  uint64_t count() const { return count_.load(); }
 
  private:
   void read_notes(int inode, const InodeKey& key) const;

@@ -22,10 +22,10 @@ struct EntryPlace {
   Result<unique_fd> open() const { return open_result(::openat(dir.fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC)); }
 };
 
-// What an entry led to before the locks were taken. Its descriptor also postpones the freeing of a large file until
-// they have been released.
+// The inode that an entry referred to before the locks were taken. Keeping it open also postpones the freeing of a
+// large file until the locks have been released.
 struct Occupant {
-  unique_fd fd;  // none: the name was free
+  unique_fd fd;  // Invalid if the name was free.
   InodeKey key;
   struct stat stat {};
 
@@ -48,7 +48,7 @@ Result<EntryPlace> find_place(Recorder& recorder, int dir, const char* path) {
   return place;
 }
 
-// Gives no key to an inode that lacks one, so that a full disk does not prevent its removal.
+// Does not assign a key to an inode that has none, so that a full disk does not prevent the inode's removal.
 Result<Occupant> find_occupant(Recorder& recorder, const EntryPlace& place) {
   if (const auto in_tree = recorder.check_in_tree(place.dir); !in_tree) return fail(in_tree.error());
   const auto failed = [&](Error error) { return recorder.report(error, std::array{place.item()}); };
@@ -61,7 +61,8 @@ Result<Occupant> find_occupant(Recorder& recorder, const EntryPlace& place) {
   return occupant;
 }
 
-// False only if another change has come in between, so a loop on this ends. An error is left to the system call.
+// Returns whether the entry still refers to `occupant`. It returns false only if another change has intervened, so a
+// retry loop terminates. Any error is left for the system call to report.
 bool is_current(Recorder& recorder, const EntryPlace& place, const Occupant& occupant) {
   struct stat now {};
   if (::fstatat(place.dir.fd, place.name, &now, AT_SYMLINK_NOFOLLOW) != 0) return errno != ENOENT || !occupant.fd;
@@ -69,7 +70,8 @@ bool is_current(Recorder& recorder, const EntryPlace& place, const Occupant& occ
   return !occupant.key.is_none() || !recorder.tree.key_of(occupant.fd.get());
 }
 
-// Returns `cause`. Only the directory's new mtime remains.
+// Removes the entry that was just created, and returns `cause`. Only the directory's new mtime remains to be
+// replicated.
 tl::unexpected<Error> undo_create(RecordedChange& change, const EntryPlace& place, Error cause) {
   const auto removed = while_unprotected(place.dir.fd, [&] {
     const int done = ::unlinkat(place.dir.fd, place.name, 0);
@@ -80,13 +82,14 @@ tl::unexpected<Error> undo_create(RecordedChange& change, const EntryPlace& plac
   return recorded ? change.failed(cause) : fail(cause);
 }
 
-// The encoded state of a file without links, of which the secondaries know nothing. Empty for any other inode.
+// Returns the encoded state of a file without links, which the secondaries do not have yet. Returns an empty vector for
+// any other inode.
 Result<std::vector<std::byte>> describe_if_unlinked(int fd) {
   std::vector<std::byte> encoded;
   const auto stat = read_stat(fd);
   if (!stat) return fail(stat.error());
   if (stat->links != 0) return encoded;
-  if (stat->size != 0) return fail(ENOENT);  // as the kernel says of a file that has lost its last link
+  if (stat->size != 0) return fail(ENOENT);  // The kernel returns this for a file that has lost its last link.
   const auto state = open_entry(fd, "").and_then([](const unique_fd& file) { return read_state(file.get()); });
   if (!state) return fail(state.error());
   encode_state(*state, encoded);
@@ -121,10 +124,11 @@ Result<void> record_link(Recorder& recorder, int fd, int dir, const char* path) 
   const auto before = key ? read_stat(fd) : fail(key.error());
   if (!before) return fail(before.error());
   std::vector<Item> items{place->item()};
-  // The key of a file made with O_TMPFILE may be older than the last checkpoint, so it does not show that all is new.
+  // After a crash, an inode whose key is newer than the last checkpoint counts as changed entirely. A file that was
+  // created with O_TMPFILE may have an older key, so it is logged explicitly.
   if (before->links == 0) items.push_back({Item::Kind::kData, *key});
   else if (recorder.tree.key_at(recorder.tree.dot(), "open") != place->dir.key)
-    items.push_back({Item::Kind::kAttributes, *key});  // for NameSuspects
+    items.push_back({Item::Kind::kAttributes, *key});  // NameSuspects relies on the file being dirty.
   RecordedChange change(recorder, std::move(items), {place->dir, {fd, *key}});
   if (auto begun = change.begin(*key); !begun) return begun;
   const auto state = describe_if_unlinked(fd);

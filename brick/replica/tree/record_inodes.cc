@@ -16,14 +16,16 @@ namespace {
 
 Item data_item(const InodeKey& file, uint64_t begin, uint64_t end) { return {Item::Kind::kData, file, {}, begin, end}; }
 
-// Returns `error`. A call that fails may already have changed the mtime, the size, set-id bits and capabilities.
+// Replicates the side effects of a failed call, and returns `error`. Such a call may already have changed the mtime,
+// the size, the set-id bits and the capabilities.
 tl::unexpected<Error> record_failure(RecordedChange& change, const KeyedInode& inode, Error error) {
   const bool has_capability = store::may_have_capability(inode.fd);
   const auto recorded = change.record({.op = TreeUpdate::Op::kFailedCall, .argument = has_capability}, {inode});
   return recorded ? change.failed(error) : fail(error);
 }
 
-// Each piece has the size that the file would have had if the write had ended there.
+// Sends written data as updates of at most kUpdateDataMax bytes. The post-image of each one has the size that the file
+// would have had if the write had ended there.
 Result<void> record_pieces(RecordedChange& change, const KeyedInode& file, std::span<const std::byte> data,
                            uint64_t offset, uint64_t size_before) {
   auto stat = read_stat(file.fd);
@@ -42,8 +44,9 @@ Result<void> record_pieces(RecordedChange& change, const KeyedInode& file, std::
   return {};
 }
 
-// After a full disk has stopped the zeroing of a range somewhere. The kernel zeroes the partial blocks at its two ends
-// in place, and turns the others into holes or unwritten extents, which SEEK_HOLE finds.
+// Replicates the state of a range whose zeroing was interrupted by a full disk at an unknown point. The kernel zeroes
+// the partial blocks at both ends in place, and turns the other blocks into holes or unwritten extents, which SEEK_HOLE
+// finds.
 Result<void> record_partial_zeroing(RecordedChange& change, const KeyedInode& file, off_t begin, off_t end) {
   const auto reader = open_entry(file.fd, "");
   if (!reader) return fail(reader.error());
@@ -73,7 +76,8 @@ Result<void> record_partial_zeroing(RecordedChange& change, const KeyedInode& fi
   return {};
 }
 
-// The gap at `begin`, or one update's worth of data. That is read now, because all replies wait for a change.
+// Returns the hole at `begin`, or as much data as fits into one update. The data is read into the page cache here,
+// before the change starts, because all replies wait for a change in progress.
 Result<Extent> fetch_extent(int fd, uint64_t begin, uint64_t end) {
   const auto data = next_data(fd, begin);
   if (!data) return fail(data.error());
@@ -88,7 +92,8 @@ Result<Extent> fetch_extent(int fd, uint64_t begin, uint64_t end) {
   });
 }
 
-// Returns how far it has come. The file may have changed since the extent was found.
+// Sends the extent to the secondaries, and returns the offset at which to continue. The file may have changed since the
+// extent was found.
 Result<uint64_t> resend_extent(Recorder& recorder, const KeyedInode& file, const Extent& found) {
   const bool is_data = found.kind == Extent::Kind::kData;
   const uint64_t begin = found.begin;
@@ -97,7 +102,7 @@ Result<uint64_t> resend_extent(Recorder& recorder, const KeyedInode& file, const
   if (const auto begun = change.begin(file.key, is_data ? end - begin : 0); !begun) return fail(begun.error());
   const auto stat = read_stat(file.fd);
   if (!stat) return fail(stat.error());
-  // Whoever has reconciled it meanwhile may also have protected it.
+  // Check again under the lock. Another thread may have reconciled the range and then made the file immutable.
   if (stat->links == 0 || begin >= stat->size || !recorder.deferred->first_within(file.key, begin, end)) return end;
   end = std::min(end, stat->size);
   if (is_data) {
@@ -108,7 +113,7 @@ Result<uint64_t> resend_extent(Recorder& recorder, const KeyedInode& file, const
   }
   const auto extent = ExtentReader(file.fd).at(begin, end);
   if (!extent) return fail(extent.error());
-  if (extent->kind == Extent::Kind::kData) return begin;  // it has just been written
+  if (extent->kind == Extent::Kind::kData) return begin;  // A client has just written here.
   const uint32_t mode = extent->kind == Extent::Kind::kHole ? FALLOC_FL_PUNCH_HOLE : FALLOC_FL_ZERO_RANGE;
   const TreeUpdate update{.op = TreeUpdate::Op::kAllocate,
                           .argument = mode | FALLOC_FL_KEEP_SIZE,
@@ -138,7 +143,8 @@ Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& inode, 
     if (!sent) return recorder.report_read(sent.error(), data_item(file.key, next, next + kReconciledBlockBytes));
     range = *sent < end ? recorder.deferred->first_within(file.key, *sent, end) : std::nullopt;
   }
-  // An fsync may have returned since the blackout, and then what is read must outlast the next one. This disk has it.
+  // An fsync may have returned since the power loss, and then the bytes that the client reads must survive another one.
+  // They are already durable on this disk, so only the secondaries have to sync.
   return recorder.sink.sync(file.key, SyncScope::kData, [] { return Result<void>(); }).map([&] {
     recorder.deferred->mark_done(file.key, begin, end);
   });
@@ -158,7 +164,8 @@ Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::
   if (size < 0) return fail(EINVAL);
   const auto key = recorder.ensure_key(fd);
   if (!key) return fail(key.error());
-  // The lost range has to be named before the file is locked. If the file grows meanwhile, all the rest is named.
+  // The range that is cut off must be announced before the file is locked. If the file grows in between, the second
+  // attempt announces everything up to the end.
   const auto seen = read_stat(fd);
   if (!seen) return recorder.report(seen.error(), {});
   for (uint64_t end = std::max<uint64_t>(size, seen->size);; end = Item::kToEnd) {
@@ -178,7 +185,8 @@ Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byt
   data = data.first(std::min(data.size(), kRecordedWriteMax));
   const auto key = recorder.ensure_key(fd);
   if (!key) return fail(key.error());
-  // The range has to be named before the file is locked. So an append starts again if the end was elsewhere.
+  // The range must be announced before the file is locked. So an append starts again if the end of the file turns out
+  // to be elsewhere.
   for (uint64_t at = offset;;) {
     RecordedChange change(recorder, {data_item(*key, at, at + data.size())}, {KeyedInode{fd, *key}});
     if (const auto begun = change.begin(*key, data.size()); !begun) return fail(begun.error());
@@ -193,7 +201,7 @@ Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byt
   }
 }
 
-// Under the source's lock, its bytes are those that the secondaries have when they come to this update.
+// The source is locked too, so the bytes read here are the ones that the secondaries have when they apply this update.
 Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t from_offset, int to, uint64_t to_offset,
                            std::span<std::byte> buffer) {
   const auto key = recorder.ensure_key(to);
@@ -201,7 +209,7 @@ Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t 
   const KeyedInode target{to, *key};
   RecordedChange change(recorder, {data_item(*key, to_offset, to_offset + buffer.size())}, {target});
   if (const auto begun = change.begin(*key, buffer.size(), from.key); !begun) return fail(begun.error());
-  // Damage cannot be answered within a change, so an error of the source is left to the caller's read.
+  // Damage cannot be handled inside a change, so an error of the source is left for the caller's read to find.
   const auto source = read_stat(from.fd);
   if (!source || source->links == 0 || !recorder.sink.takes_copies() ||
       pread_fully(from.fd, buffer, from_offset) != buffer.size())

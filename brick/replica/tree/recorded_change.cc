@@ -44,11 +44,11 @@ Result<void> Recorder::verify_before_use(const KeyedInode& inode, UnverifiedLeve
   return damage.verify_before_use(inode.fd, inode.key, tolerated).map([](bool) {});
 }
 
-// A ctime from a clock that is ahead of ours is not used, because the next change would take it back.
+// A ctime from a clock that is ahead of ours is not used, because the next change would move the ctime backward.
 Timestamp Recorder::reported_ctime(int at, const char* path, const Timestamp& own) {
   if (own > began) return own;
   const auto key = tree.key_at(at, path);
-  if (!key) return own;  // it has none yet, or has just lost that name
+  if (!key) return own;  // The inode has no key yet, or has just lost this name.
   const Timestamp ctime = tree.ctimes().translate(*key, own);
   return ctime > began ? own : ctime;
 }
@@ -97,7 +97,7 @@ Result<void> RecordedChange::record(TreeUpdate update, std::initializer_list<Key
     if (!stat) return diverged(stat.error());
     if (stat->links == 0) {
       if (update.inodes.empty()) return {};
-      // A record that stays leads to nothing.
+      // A failure only leaves a stale record in the index, so the change goes ahead.
       if (const auto forgotten = recorder_.tree.forget(inode.key); !forgotten)
         spdlog::warn("inode_record_kept key={}:{} error={}", inode.key.term, inode.key.serial, forgotten.error().code);
     } else if (auto added = add_ctime(inode); !added) {

@@ -18,66 +18,95 @@
 
 namespace voldfs::replica {
 
+// An open inode together with its key, which identifies it on all replicas.
 struct KeyedInode {
-  int fd = -1;  // borrowed
+  int fd = -1;  // The descriptor is borrowed.
   InodeKey key;
 };
 
-// What the changes of one RecordingDisk share. The locks make the order of the updates one in which the system calls
-// could have run. A file's lock covers its data, attributes, ctime and link count. The namespace lock covers every
-// change but those of data, and is taken second. No lock of the store is taken under either.
+// The state that all changes of one RecordingDisk share, and the checks that they have in common. Any thread may use
+// it.
+//
+// The primary changes its disk on many threads, but a secondary applies the updates one after another. The locks here
+// ensure that the order of the updates is one in which the system calls could have run. A file's lock protects its
+// data, attributes, ctime and link count. The namespace lock is held for every change except a change of data. File
+// locks are taken before the namespace lock, and no lock of the store may be taken while either is held.
 struct Recorder {
   Tree& tree;
   UpdateSink& sink;
   DamageSink& damage;
-  const Timestamp began;           // by this host's clock
-  DeferredRanges* const deferred;  // may be null
+  const Timestamp began;           // When the RecordingDisk was created, by this server's clock.
+  DeferredRanges* const deferred;  // May be null.
   const std::unique_ptr<NameSuspects> name_suspects;
   std::array<Mutex<LockLevel::kFile>, kFileLockStripes> file_locks{};
   Mutex<LockLevel::kNamespace> namespace_lock{};
 
-  // Returns `error`. Tells the sink first if it means that the disk has failed, and not just refused the call.
+  // Returns `error`. If the error means that the disk has failed, and not just that the call was refused, it first
+  // calls UpdateSink::disk_failed().
   tl::unexpected<Error> report(Error error, std::span<const Item> items);
-  // The same for a read, which has changed nothing.
+  // Like report(), for a failed read. If only the item is damaged and the file system still works, it informs the
+  // DamageSink instead, and returns EIO.
   tl::unexpected<Error> report_read(Error error, const Item& item);
-  // Something is mounted on `path` in `at`, or on `at`, so this copy of the entry cannot be read. Returns EIO.
+  // Reports the entry `path` in `at` (or `at` itself if the path is empty) as unreadable, because something is mounted
+  // on it. Returns EIO.
   tl::unexpected<Error> report_mount(int at, const char* path);
-  // Call before the inode loses data or entries. It fails if another program has moved the inode out of the tree.
+  // Fails with EIO or ESTALE if another program has moved the inode out of the brick. Call it before the inode loses
+  // data or entries, so that files outside of the brick are not destroyed.
   Result<void> check_in_tree(const KeyedInode& inode);
-  // Of `path` in `at`, or of `at`. EIO: this copy of the inode is withheld.
+  // Returns the key of `path` in `at` (or of `at` if the path is empty), and assigns one if necessary. Fails with EIO
+  // if this copy of the inode is withheld, which means that it is marked as damaged and must not be served.
   Result<InodeKey> ensure_key(int at, const char* path = "");
-  // Has the copies compared if the inode is more in doubt than `tolerated`. Outside of any change.
+  // Has the replicas compare their copies if the inode's unverified level is above `tolerated`. Fails with EIO if this
+  // copy must not be used. It may block, and must not be called inside a change.
   Result<void> verify_before_use(const KeyedInode& inode, UnverifiedLevel tolerated = UnverifiedLevel::kData);
-  // See store::Disk::reported_ctime().
+  // Returns the ctime that clients should see for an inode whose ctime on this disk is `own`. See
+  // store::Disk::reported_ctime().
   Timestamp reported_ctime(int at, const char* path, const Timestamp& own);
 };
 
-// One change at a primary. It holds the sink's ticket and the locks from begin() until its destruction.
+// The scope of one replicated change on the primary. It performs the steps that must surround the system call: it gets
+// permission (a ticket) from the UpdateSink, takes the Recorder's locks, and records the new ctimes afterwards. It
+// lives on the stack of the thread that makes the call, and a thread may have only one at a time:
+//
+//   RecordedChange change(recorder, items, {inode});
+//   if (auto begun = change.begin(inode.key); !begun) return begun;
+//   if (system_call() != 0) return change.failed(Error::from_errno());
+//   return change.record(update, {inode});
+//
+// The ticket and the locks are held from begin() until the object is destroyed. Replies to clients wait for every
+// change in progress, so slow work belongs before begin().
 class RecordedChange {
  public:
-  using Inodes = std::array<KeyedInode, 4>;  // those without a key do not count
+  using Inodes = std::array<KeyedInode, 4>;  // Elements without a key are ignored.
 
-  // `inodes`: all whose ctimes it may move.
+  // `items` are the parts of the tree that the change may affect, and `inodes` are all inodes whose ctime it may move.
   RecordedChange(Recorder& recorder, std::vector<Item> items, const Inodes& inodes)
       : recorder_(recorder), items_(std::move(items)), inodes_(inodes) {}
   ~RecordedChange();
   RecordedChange(const RecordedChange&) = delete;
   RecordedChange& operator=(const RecordedChange&) = delete;
 
-  // Vouches for the inodes. Locks `file` and `other` unless they are none, and the namespace if an item is not of data.
+  // Verifies the inodes if they were modified out of band, and waits until the sink admits a change with `data_bytes`
+  // of data. It then locks `file` and `other`, unless their keys are empty, and takes the namespace lock if any item is
+  // not of kind kData. After an error, the caller must not change anything.
   Result<void> begin(const InodeKey& file, size_t data_bytes = 0, const InodeKey& other = {});
-  // The same for a rename, which also locks the inode that it moves, and sends its ctime.
+  // Like begin(), for a rename. It locks the moved and the replaced inode, and makes record() also send the ctime of
+  // the moved one.
   Result<void> begin_rename(const KeyedInode& moved, const InodeKey& replaced);
 
-  // Appends `update` with the post-images of those `inodes` that have a key. An inode without links exists only on the
-  // primary: if it is the first one, nothing is appended, and any other one is forgotten.
+  // Appends `update` to the stream, with a post-image (the present attributes) of each of the `inodes` that has a key.
+  // If the first inode has no links, it exists only on the primary, and nothing is appended. If a later one has no
+  // links, the change has removed it, and its key is erased from the index.
   Result<void> record(TreeUpdate update, std::initializer_list<KeyedInode> inodes);
-  // Appends an update that has its post-images.
+  // Appends an update whose post-images the caller has already filled in.
   void append(const TreeUpdate& update, std::span<const InodeCtime> ctimes);
+  // Returns the ctime to send with an update of the inode.
   Result<InodeCtime> ctime_of(const KeyedInode& inode);
 
-  // Both return `error`: of a call that has failed, and of a change that was made but cannot be described.
+  // Reports the error of a failed system call (see Recorder::report()), and returns it.
   tl::unexpected<Error> failed(Error error) { return recorder_.report(error, items_); }
+  // Reports that the change was made but cannot be described in an update, so that the replicas now differ. That is
+  // treated as a disk failure. Returns `error`.
   tl::unexpected<Error> diverged(Error error);
 
  private:
@@ -87,7 +116,7 @@ class RecordedChange {
   std::array<std::optional<CtimeTable::Change>, std::tuple_size_v<Inodes>> noted_;
   std::optional<UpdateSink::Ticket> ticket_;
   KeyedInode moved_;
-  std::array<std::unique_lock<Mutex<LockLevel::kFile>>, 2> file_locks_;  // in the order of their stripes
+  std::array<std::unique_lock<Mutex<LockLevel::kFile>>, 2> file_locks_;  // In ascending order of their stripes.
   std::unique_lock<Mutex<LockLevel::kNamespace>> namespace_lock_;
 };
 

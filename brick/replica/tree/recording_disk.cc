@@ -17,8 +17,8 @@
 namespace voldfs::replica {
 namespace {
 
-// An update that changes nothing, so it has no items. A copy of another size refuses it. A write could
-// not tell that: one past the end gives every copy the same size.
+// Sends an update that changes nothing, and so has no items. A secondary whose copy has a different size refuses it. A
+// write could not detect the difference, because a write past the end gives every copy the same size.
 Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
   RecordedChange change(recorder, {}, {});
   if (auto begun = change.begin(file.key); !begun) return begun;
@@ -30,8 +30,9 @@ Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
   return {};
 }
 
-// An entry without a key is being made, or is from before the brick had replicas, or is another program's. That
-// is never served: the result is ENOENT once it is in the quarantine.
+// Checks an entry that has no key. Such an entry is just being created, or dates from before the brick had replicas, or
+// was created by another program. In the last case it is never served. The result is ENOENT once it has been moved into
+// the quarantine, and EIO if it is still there.
 Result<void> verify_keyless_entry(Recorder& recorder, int dir, const char* name) {
   Tree& tree = recorder.tree;
   const auto is_keyless = [&] {
@@ -148,7 +149,8 @@ int RecordingDisk::utimensat(int at, const char* path, const timespec* times) {
 }
 
 int RecordingDisk::setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags) {
-  if (std::string_view(name) == "security.capability") {  // which a later reconciliation would take away
+  // A later reconciliation would write to the file on the secondaries, and so clear the capabilities there.
+  if (std::string_view(name) == "security.capability") {
     const auto reconciled = with_inode_at(at, path, [this](int fd) { return reconcile(fd, 0, Item::kToEnd); });
     if (!reconciled) return with_errno(reconciled.error());
   }
@@ -162,7 +164,8 @@ int RecordingDisk::removexattrat(int at, const char* path, const char* name) {
 }
 
 int RecordingDisk::set_flags(int fd, int flags) {
-  if (flags & (FS_IMMUTABLE_FL | FS_APPEND_FL)) {  // which would refuse a later reconciliation
+  // These flags would block the writes of a later reconciliation.
+  if (flags & (FS_IMMUTABLE_FL | FS_APPEND_FL)) {
     if (const auto reconciled = reconcile(fd, 0, Item::kToEnd); !reconciled) return with_errno(reconciled.error());
   }
   return change_attributes_at(*recorder_, fd, "",
@@ -196,7 +199,8 @@ ssize_t RecordingDisk::pwrite(int fd, std::span<const std::byte> data, off_t off
 }
 
 ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
-  if (kernel_.copy_file_range(from, from_offset, to, to_offset, 0) < 0) return -1;  // checks the arguments
+  // A copy of zero bytes makes the kernel check the arguments.
+  if (kernel_.copy_file_range(from, from_offset, to, to_offset, 0) < 0) return -1;
   struct stat source {};
   struct stat target {};
   if (::fstat(from, &source) != 0 || ::fstat(to, &target) != 0) return -1;
@@ -214,7 +218,7 @@ ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off
     const size_t piece = recorder_->sink.await_turn_to_copy(std::min(size - done, buffer.size()));
     const ssize_t copied = copy_piece({from, *shared}, *from_offset, to, *to_offset, std::span(buffer).first(piece));
     if (copied < 0 && done == 0) return -1;
-    if (copied <= 0) break;  // the next call meets the error
+    if (copied <= 0) break;  // The caller's next call will get the error.
     *from_offset += copied, *to_offset += copied, done += static_cast<size_t>(copied);
   }
   return static_cast<ssize_t>(done);
@@ -223,7 +227,7 @@ ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off
 Result<InodeKey> RecordingDisk::compare_source(int fd, uint64_t offset, size_t size) {
   if (size < kComparedCopyMin) return InodeKey();
   const auto key = recorder_->tree.key_of(fd);
-  if (!key) return key.error().code == ENODATA ? InodeKey() : key;  // no other replica has it
+  if (!key) return key.error().code == ENODATA ? InodeKey() : key;  // No other replica has a file without a key.
   const FileRange range{*key, offset, size};
   const auto read = [&](std::span<std::byte> into, uint64_t at) -> Result<size_t> {
     const ssize_t got = pread(fd, into, static_cast<off_t>(at));
@@ -235,14 +239,14 @@ Result<InodeKey> RecordingDisk::compare_source(int fd, uint64_t offset, size_t s
   if (!state) return fail(state.error());
   if (*state == SourceState::kOtherSuspect) recorder_->damage.suspect_other_copies(*key);
   if (*state != SourceState::kOwnSuspect) return *state == SourceState::kShared ? *key : InodeKey();
-  // The comparison reads the disks, and so must the copy.
+  // The comparison has verified the bytes on the disk, so drop the cached ones and make the copy read the disk too.
   return recorder_->damage.verify_own_copy(range.item()).map([&] {
     ::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     return InodeKey();
   });
 }
 
-// Without the source's key it is a read and a write.
+// If `from` has no key, or record_copy() declines, this falls back to a read and a write.
 ssize_t RecordingDisk::copy_piece(const KeyedInode& from, off_t from_offset, int to, off_t to_offset,
                                   std::span<std::byte> buffer) {
   const auto copied = from.key.is_none() ? 0 : record_copy(*recorder_, from, from_offset, to, to_offset, buffer);
@@ -268,14 +272,14 @@ int RecordingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
 void RecordingDisk::store_mapped(const InodeKey& file, uint64_t offset, std::span<const std::byte> bytes,
                                  const std::function<void()>& change) {
   RecordedChange recorded(*recorder_, {}, {});
-  if (!recorded.begin({})) std::abort();  // a sink admits every change without items
+  if (!recorded.begin({})) std::abort();  // A change without items cannot fail.
   change();
   recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes}, {});
 }
 
 void RecordingDisk::update_ctime_at_secondaries(const InodeKey& inode) {
   RecordedChange recorded(*recorder_, {}, {});
-  if (!recorded.begin(inode)) std::abort();  // as above
+  if (!recorded.begin(inode)) std::abort();  // A change without items cannot fail.
   recorded.append({.op = TreeUpdate::Op::kStore, .inodes = {{inode}}}, std::array{InodeCtime{inode, time_of_day()}});
 }
 
@@ -311,7 +315,7 @@ timespec RecordingDisk::reported_ctime(int at, const char* path, const timespec&
   return {ctime.seconds, ctime.nanoseconds};
 }
 
-// The caller meets any other error itself, and knows what it was reading.
+// Other errors are ignored here. The caller will get them itself, and knows better what it was reading.
 Result<void> RecordingDisk::vouch(int at, const char* path, const timespec* ctime) {
   Tree& tree = recorder_->tree;
   const auto key = tree.key_at(at, path);
@@ -324,7 +328,7 @@ Result<void> RecordingDisk::vouch(int at, const char* path, const timespec* ctim
   return inode ? recorder_->verify_before_use({inode->get(), *key}) : Result<void>();
 }
 
-// The change names no inode to be vouched for, because it is a part of that comparison.
+// The RecordedChange gets no inodes, so that it does not start a comparison. This call is itself part of one.
 Result<void> RecordingDisk::restore_mtime(const InodeKey& dir, const Timestamp& seen, const Timestamp& wanted) {
   const auto fd = recorder_->tree.open_inode(dir, O_RDONLY, S_IFDIR);
   RecordedChange change(*recorder_, {{Item::Kind::kAttributes, dir}}, {});
@@ -343,7 +347,7 @@ Result<void> RecordingDisk::restore_mtime(const InodeKey& dir, const Timestamp& 
 
 Result<void> RecordingDisk::check_copies(int fd, uint64_t begin, uint64_t end) {
   const auto key = recorder_->tree.key_of(fd);
-  if (!key) return key.error().code == ENODATA ? Result<void>() : fail(key.error());  // no other replica has it
+  if (!key) return key.error().code == ENODATA ? Result<void>() : fail(key.error());  // No other replica has it.
   return reconcile(fd, begin, end).and_then([&] {
     return recorder_->damage.check_copies({Item::Kind::kData, *key, {}, begin, end});
   });
@@ -357,7 +361,7 @@ Result<void> RecordingDisk::reconcile(int fd, uint64_t begin, uint64_t end) {
 }
 
 bool RecordingDisk::may_have_lost_name(int at, const char* path) {
-  // With a second link it is about to be replaced, and the suspects have not seen which directory it leaves.
+  // A file with a second link is about to be replaced, and NameSuspects has not yet seen which directory it leaves.
   struct stat status {};
   if (::fstatat(at, path, &status, AT_SYMLINK_NOFOLLOW) != 0 || status.st_nlink != 1) return true;
   const auto key = recorder_->tree.key_at(at, path);

@@ -15,11 +15,24 @@ class DeferredRanges;
 struct KeyedInode;
 struct Recorder;
 
-// The disk of a primary. It makes each change with the calling thread's credentials, and hands the outcome to a sink
-// as updates. Every descriptor must be of an inode of the tree, and have neither O_SYNC nor O_DIRECT. Any thread.
+// The Disk of a primary, which replicates every change. Disk is the interface through which a brick makes all system
+// calls that change its files, so the request handlers do not have to know about replication.
+//
+// Each changing method makes its system call with the calling thread's credentials, describes the outcome in an update,
+// and passes the update to an UpdateSink, which streams it to the secondaries. The method does not wait until they have
+// applied the update. The reply to the client waits for that instead. Only the sync methods wait for all replicas.
+//
+// The class also keeps damage on the primary's disk from reaching clients or other replicas. Before it serves or
+// changes an inode that another program has modified directly in the brick, it has the DamageSink compare the copies. A
+// call therefore may block, and fails with EIO if this copy must not be used.
+//
+// The Primary creates one RecordingDisk for its term, and runs the brick server on it. Any thread may call any method.
+// Every descriptor must refer to a replicated inode of the Tree, and must have neither O_SYNC nor O_DIRECT. store::Disk
+// documents the overridden methods, and record_entries.h and record_inodes.h implement most of them.
 class RecordingDisk final : public store::Disk {
  public:
-  // All outlive this object. A change that needs a new key fails unless the tree has begun a term.
+  // `tree`, `sink`, `damage` and `deferred` must outlive this object. The last two arguments matter only after all
+  // replicas have lost power. A change that needs a new inode key fails unless Tree::begin_term() has been called.
   RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage = DamageSink::none(),
                 DeferredRanges* deferred = nullptr,
                 std::unique_ptr<NameSuspects> name_suspects = std::make_unique<NameSuspects>());
@@ -65,16 +78,21 @@ class RecordingDisk final : public store::Disk {
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;
 
-  // Gives all copies of the directory the mtime `wanted`, or this copy's if a client has changed that from `seen`.
+  // Repairs a directory whose copies differ only in the mtime, by setting it to `wanted` on all replicas. `seen` is
+  // this copy's mtime at the comparison. If a client has changed it since, all replicas get the present mtime instead.
   Result<void> restore_mtime(const InodeKey& dir, const Timestamp& seen, const Timestamp& wanted);
-  // Gives the inode the present time as its ctime, on the secondaries alone. Nothing of this replica's copy is sent.
+  // Makes the secondaries record the present time as the inode's ctime, without sending anything from this replica's
+  // copy. A primary with a wrong copy calls it before it hands over its role, so that mounts and backup programs read
+  // the file again.
   void update_ctime_at_secondaries(const InodeKey& inode);
-  // The same on all replicas, for a regular file.
+  // Advances the ctime of a regular file on all replicas, for the same purpose.
   Result<void> update_ctime(const InodeKey& file);
 
  private:
-  // Before a copy. Returns the file's key if all replicas have these bytes in memory now, and otherwise none.
+  // Has all replicas read and compare the source range of a copy. Returns the file's key if each replica can copy from
+  // its own cache, and an empty key if the data must be sent.
   Result<InodeKey> compare_source(int fd, uint64_t offset, size_t size);
+  // Copies at most `buffer.size()` bytes. Returns their number, or -1 with errno set.
   ssize_t copy_piece(const KeyedInode& from, off_t from_offset, int to, off_t to_offset, std::span<std::byte> buffer);
 
   Disk& kernel_ = plain();

@@ -20,9 +20,9 @@ Result<void> SecondaryReserve::run_repeatable(Purpose purpose, const Change& cha
   return done || done.error().code != ENOSPC || !reserve_.is_supported() ? done : run_with_loan(purpose, change);
 }
 
-// It takes the largest loan that the primary may have had.
+// Takes the largest loan that the primary may have had.
 Result<void> SecondaryReserve::run_with_loan(Purpose purpose, const Change& change) {
-  refill();  // the first call finds what the disk holds
+  refill();  // The first call loads the present size of the reserve from the disk.
   const store::Reserve::Loan loan(reserve_, purpose, store::Reserve::kFailuresMax);
   return change();
 }

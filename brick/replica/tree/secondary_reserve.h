@@ -8,21 +8,26 @@
 
 namespace voldfs::replica {
 
-// The brick's reserve while no server runs on it. What a primary with a full disk pays from its reserve, the other
-// replicas must pay from theirs. One thread.
+// Lets a secondary use the brick's reserve, which is disk space that a brick sets aside so that it can still create and
+// remove names on a full disk (see store::Reserve). A "loan" frees a part of the reserve for one operation.
+//
+// On the primary, the brick server manages the reserve, but no server runs on a secondary. A change that succeeded on
+// the primary only with a loan must also succeed on the other replicas, whose disks are probably just as full. The code
+// that applies updates or heals therefore makes its changes through this class. It is not thread-safe.
 class SecondaryReserve {
  public:
   using Purpose = store::Reserve::Purpose;
   using Change = std::function<Result<void>()>;
 
-  // `dot` outlives it.
+  // `dot` is a descriptor of `.voldfs`, and must outlive this object.
   explicit SecondaryReserve(int dot) : reserve_(dot) {}
 
-  // Grows the reserve, unless that was tried a moment ago.
+  // Grows the reserve toward its target size. It does nothing if it has tried within the last 500 ms.
   void refill();
-  // Makes the change once, with a loan if the disk is nearly full.
+  // Runs `change` exactly once, with a loan if the disk is nearly full. The check costs one statfs(2).
   Result<void> run(Purpose purpose, const Change& change);
-  // For a change that may be repeated: it gets a loan after it has met ENOSPC, and costs nothing otherwise.
+  // Runs a change that is safe to repeat, such as a write. If it fails with ENOSPC, it runs again with a loan. This
+  // avoids the statfs(2) of run().
   Result<void> run_repeatable(Purpose purpose, const Change& change);
 
  private:

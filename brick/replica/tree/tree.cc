@@ -31,7 +31,7 @@ Result<unique_fd> open_tree_folder(int dot) {
   return open_result(::openat(dot, kTreeFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 }
 
-// It does not wait for the disk, because that would consume an error that the next fsync has to report.
+// Does not wait for the write-back to finish, because that would consume an error that the next fsync has to report.
 void submit_dirty_pages(const Tree& tree, const InodeKey& file) {
   if (const auto fd = tree.open_inode(file, O_RDONLY | O_NONBLOCK, S_IFREG))
     ::sync_file_range(fd->get(), 0, 0, SYNC_FILE_RANGE_WRITE);
@@ -106,7 +106,7 @@ bool Tree::was_created_out_of_band(int dir, const InodeKey& key, const char* nam
          Timestamp{entry.stx_btime.tv_sec, entry.stx_btime.tv_nsec} > ctimes_->watched_from();
 }
 
-// The kernel says "/" if it knows no path, or if the inode lies outside of the bind mount through which it was opened.
+// The kernel reports "/" if it knows no path, or if the inode is outside of the bind mount through which it was opened.
 Result<std::string> Tree::cached_path(int fd) const {
   const std::string root = store::MagicLink(root_).target(), whole = store::MagicLink(fd).target();
   if (fd == root_ || (whole == root && root.size() > 1)) return "/";
@@ -117,11 +117,12 @@ Result<std::string> Tree::cached_path(int fd) const {
   constexpr std::string_view kDot = "/.voldfs/";
   const std::string in_dot =
       path.starts_with(kDot) ? path.substr(kDot.size(), path.find('/', kDot.size()) - kDot.size()) : kTreeFolder;
-  if (in_dot != kTreeFolder && is_local(store::kDotKey, in_dot)) return fail(EXDEV);  // as in the quarantine
+  if (in_dot != kTreeFolder && is_local(store::kDotKey, in_dot)) return fail(EXDEV);  // For example, in the quarantine.
   return path;
 }
 
-// The kernel always knows the path of a directory. A move changes the ctime.
+// The kernel always knows the path of a directory. Moving a file changes its ctime, so an unmodified file has not
+// moved.
 bool Tree::is_moved_out(int fd, const InodeKey& key, bool if_uncertain) const {
   const auto path = key > store::kDotKey ? cached_path(fd) : "/";
   const auto stat = path == fail(EXDEV) || path == fail(ENOENT) ? read_stat(fd) : fail(ENOENT);
@@ -151,7 +152,7 @@ Result<std::set<InodeKey>> Tree::mapped_files() const {
   return keys;
 }
 
-// Users' files have an id, which spares them the listing.
+// Users' files have an id and mapped files do not, so most calls avoid listing `sessions/`.
 bool Tree::is_mapped(int fd, const InodeKey& key) const {
   return !store::get_id(fd) && mapped_files().value_or(std::set<InodeKey>()).contains(key);
 }
@@ -162,7 +163,8 @@ Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) 
 
 Result<bool> Tree::is_lost(const InodeKey& key) const { return keys_->is_lost(key); }
 
-// A removal is in flight from before the last link goes until the record is zero. That decides the order.
+// The order of the checks matters. A removal is in flight from before the last link is removed until the record is
+// erased, so a concurrent removal is never mistaken for a loss.
 Result<bool> Tree::is_lost_or_unlinked(const InodeKey& key) const {
   const auto stat = open_inode(key, O_PATH).and_then([](const unique_fd& fd) { return read_stat(fd.get()); });
   if (!stat && stat.error().code != ESTALE) return fail(stat.error());

@@ -23,7 +23,7 @@ Result<void> UpdateNotes::propagate_unverified_level(const InodeKey& from, const
   return descriptors_.get(to).and_then([&](int fd) { return tree_.ctimes().accept(fd, to, UnverifiedLevel::kAll); });
 }
 
-// The cache has dropped an inode that the update has removed.
+// An inode that the update has removed is no longer in the cache, so peek() returns -1 and no note is written.
 Result<void> UpdateNotes::finish(std::span<const InodeCtime> ctimes) {
   Result<void> result;
   for (; !changes_.empty(); changes_.pop_front()) {

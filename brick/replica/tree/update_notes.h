@@ -8,8 +8,14 @@
 
 namespace voldfs::replica {
 
-// Notes the ctimes that one update moves on a secondary, also if it fails half-way. It keeps no descriptor, because
-// the cache may replace them. One thread.
+// Keeps the CtimeTable of a secondary up to date during one update from the primary. A replica stores a note of each
+// inode's ctime after each of its own changes. Without the note, the update would look like an out-of-band change by
+// another program.
+//
+// UpdateApplier creates one object for each update. It calls begin() or begin_new() for every inode whose ctime may
+// move, applies the update, and calls finish(). If the update fails halfway, the destructor writes the notes. The
+// object looks descriptors up again each time it needs them, because the cache may have replaced them. It is not
+// thread-safe.
 class UpdateNotes {
  public:
   UpdateNotes(Tree& tree, DescriptorCache& descriptors) : tree_(tree), descriptors_(descriptors) {}
@@ -17,13 +23,16 @@ class UpdateNotes {
   UpdateNotes(const UpdateNotes&) = delete;
   UpdateNotes& operator=(const UpdateNotes&) = delete;
 
-  // Before the update. An inode that cannot be opened is left out: an update that needs it meets the error itself.
+  // Registers an existing inode before the update. An inode that cannot be opened is skipped, because an update that
+  // needs it will get the error itself.
   void begin(const InodeKey& key);
+  // Registers the key of an inode that the update will create.
   void begin_new(const InodeKey& key);
 
-  // If `from` was touched, so is `to` from now on.
+  // Marks `to` as entirely unverified (UnverifiedLevel::kAll) if `from` had that level before the update. Call it when
+  // the update has created or moved something from the directory `from`, whose content cannot be trusted.
   Result<void> propagate_unverified_level(const InodeKey& from, const InodeKey& to);
-  // `ctimes`: the primary's.
+  // Writes the notes of all registered inodes. `ctimes` are the primary's ctimes, which are stored with them.
   Result<void> finish(std::span<const InodeCtime> ctimes);
 
  private:

@@ -12,40 +12,56 @@
 
 namespace voldfs::replica {
 
-inline constexpr size_t kUpdateMax = size_t{320} << 10;  // encoded, with its data; a larger write is split
+// The maximum size in bytes of an encoded update, including its data. A larger write is split into several updates.
+inline constexpr size_t kUpdateMax = size_t{320} << 10;
 
-enum class SyncScope : uint8_t { kData = 1, kInode = 2, kFileSystem = 3 };  // fdatasync, fsync, syncfs
+// These stand for fdatasync(2), fsync(2) and syncfs(2).
+enum class SyncScope : uint8_t { kData = 1, kInode = 2, kFileSystem = 3 };
 
-// Takes the changes of a primary's tree. A change is begin(), then the locks, the system call and append(), then the
-// release of the locks and end(). A thread has one change under way at most. Any thread.
+// The interface through which the primary's RecordingDisk passes its changes to the secondaries. It separates the code
+// that makes system calls from the logs and the network. Sequencer is the real implementation.
+//
+// A "change" consists of these steps, which RecordedChange performs:
+//
+//   1. begin() announces the items (the entries, attributes or ranges) that may change.
+//   2. The caller takes its locks, makes the system call, and describes the outcome with append().
+//   3. The caller releases its locks, and calls end().
+//
+// The waiting for logs and for slow replicas happens in begin(), before any lock is held. append() runs under the
+// locks, so the updates get the same order as the system calls. Any thread may call the methods, but each thread may
+// have only one change in progress.
 class UpdateSink {
  public:
-  using Ticket = uint64_t;
+  using Ticket = uint64_t;  // Identifies a change in progress.
 
   virtual ~UpdateSink() = default;
 
-  // Waits until the dirty-region logs cover `items`, and until there is room for `data_bytes`. After an error nothing
-  // may be changed. Without items it cannot fail, and waits only for a checkpoint or the last round of a heal.
+  // Starts a change. It waits until the dirty-region logs cover `items`, so that a heal finds the change after a crash,
+  // and until the stream has backlog space for `data_bytes`. After an error, the caller must not change anything.
+  // Without items, the call cannot fail, and waits only for a checkpoint or for the last round of a heal.
   virtual Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) = 0;
-  // Gives an update its position. The update is `head` followed by `data`. `ctimes` has each linked inode
-  // whose ctime it may have moved. It does not wait.
+  // Adds an update to the stream, and so assigns its position. The encoded update is `head` followed by `data`.
+  // `ctimes` contains every linked inode whose ctime the update may have moved. It does not wait for the secondaries.
   virtual void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
                       std::span<const InodeCtime> ctimes) = 0;
   virtual void end(Ticket ticket) = 0;
-  // Call outside of any change, before `bytes` are copied between files. Returns how many to copy now.
+  // Throttles a copy between files, so that it does not delay other requests. Call it outside of any change, before
+  // copying `bytes`. Returns how many of them may be copied now.
   virtual size_t await_turn_to_copy(size_t bytes) { return bytes; }
-  // Whether every replica that may get the next update is in sync, and knows kCopy. No heal ends within a change.
+  // Returns whether a kCopy update may be sent, which requires that every replica that may receive it is in sync and
+  // supports kCopy. Call it inside the change, because no heal can finish and add a receiver during a change.
   virtual bool takes_copies() const { return false; }
-  // Has all replicas in sync read the range at once, this one by `read`. Outside of any change.
+  // Has all replicas in sync read the source range of a copy in parallel, and compares their digests. This replica uses
+  // `read`. Call it outside of any change.
   virtual Result<SourceState> read_everywhere(const FileRange& /*range*/, const RangeReader& /*read*/) {
     return SourceState::kUnknown;
   }
 
-  // Runs `local`, while the secondaries sync the same inode, and waits for all. Outside of any change. If `local`
-  // fails, the primary hands over where it can.
+  // Runs `local`, which syncs the primary's copy, while the secondaries sync the same inode, and waits for all of them.
+  // If `local` fails, the primary hands over its role if it can. Call it outside of any change.
   virtual Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) = 0;
-  // The disk itself has failed at `items`, in a change or a read, or a change was made that no update describes. The
-  // primary hands over where it can, and the items are healed.
+  // Reports that the disk itself has failed during a change or a read of `items`, or that a change was made that no
+  // update describes. The primary hands over its role if it can, and the items are healed.
   virtual void disk_failed(Error error, std::span<const Item> items) = 0;
 };
 
