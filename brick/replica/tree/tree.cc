@@ -72,7 +72,8 @@ Explained<std::unique_ptr<Tree>> Tree::open(int root, int dot) {
     if (!key && key.error().code != ENODATA) return unreadable(key.error());
     if (!key || *key != expected)
       return explain(
-          "The brick directory is a copy of a replica, and a copy cannot replace the original. Add an empty replica instead.");
+          "The brick directory is a copy of a replica, and a copy cannot replace the original. "
+          "Add an empty replica instead.");
   }
   auto ctimes = open_tables_folder(folder->get()), digests = open_tables_folder(folder->get());
   if (!ctimes || !digests) return unreadable(ctimes ? digests.error() : ctimes.error());
