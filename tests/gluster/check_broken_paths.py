@@ -56,7 +56,7 @@ def primary_drops_large_frames(site):
     busy.until("test -e /run/done")
     second = site.primary()
     assert second is not former
-    nodes.eventually("doctor's warning", lambda: f"{former.name}:/srv/b of volume vol has given up" in site.doctor())
+    nodes.eventually("doctor's warning", lambda: f"{former.name}:/srv/b of volume vol has handed over" in site.doctor())
 
     site.await_health()
     for client in site.clients:
@@ -145,7 +145,7 @@ def servers_lose_each_other(site):
     """They share no replica set."""
     _, one, other = site.servers
     drop(one, other)
-    await_error(site.first, f"Peer {other.name} is running, but cannot be reached from {one.name}")
+    await_error(site.first, f"Server {other.name} is running, but is not reachable from {one.name}")
     repair(one)
     await_all_well(site)
 
@@ -161,7 +161,7 @@ def client_goes_before_a_move(site):
         drop(server, lost)
     other.output("chmod 600 /srv/mnt/lock")  # This waits until the lost client's grants have ended.
     site.volume("remove-brick vol node1:/srv/b start")
-    site.first.until("voldctl volume rebalance vol status | grep -q 'a silent mount has it open'")
+    site.first.until("voldctl volume rebalance vol status | grep -q 'open on a client that does not respond'")
     other.output("cat /srv/mnt/lock")
     repair(*site.servers)
     site.volume("rebalance vol status --watch")
@@ -187,7 +187,7 @@ def lock_waits_for_a_lost_brick(site):
     client.until("test -e /run/open")
     drop(lost, client)
     client.output("touch /run/cut")
-    await_error(site.first, "has left a call unanswered")
+    await_error(site.first, "has a system call that has been hanging")
     repair(lost)
     client.until("test -e /run/done")
     await_all_well(site)

@@ -157,7 +157,7 @@ def primary_loses_all_clients(site):
     assert is_locked(former) and ask_holder(holder) == "written"
     for server in site.servers:
         server.start_daemon()
-    nodes.eventually("doctor's warning", lambda: f"{former.name}:/srv/b of volume vol has given up" in site.doctor())
+    nodes.eventually("doctor's warning", lambda: f"{former.name}:/srv/b of volume vol has handed over" in site.doctor())
     site.stays(1, site.primary())
     for client in site.clients:
         cut(client)

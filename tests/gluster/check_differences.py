@@ -27,14 +27,14 @@ def says(node, command, exit_code, sentence):
 
 def check_missing_features(node):
     for command, exit_code, reason in [
-        ("snapshot clone copy monday", 0, "no clones"),
+        ("snapshot clone copy monday", 0, "cannot clone a snapshot"),
         ("volume quota vol list", 2, "Quota is disabled"),
         ("volume heal vol info", 234, "nothing to heal"),
         ("volume geo-replication status", 2, "no geo-replication"),
         ("volume create r disperse 2 node1:/srv/r node2:/srv/r", 0, "`disperse`"),
-        ("volume create r transport rdma node1:/srv/r", 0, "only the transport tcp"),
-        ("volume status vol mem", 0, "no status of mem"),
-        ("volume set all cluster.brick-multiplex on", 0, "Name a volume"),
+        ("volume create r transport rdma node1:/srv/r", 0, "only the tcp transport"),
+        ("volume status vol mem", 0, "does not support the status type mem"),
+        ("volume set all cluster.brick-multiplex on", 0, "Specify a volume"),
         ("volume bogus", 1, "unrecognized word"),
         ("volume rebalance vol bogus", 1, "Usage"),
         ("--remote-host=node2:1 volume list", 1, "Connection failed"),
@@ -120,7 +120,7 @@ def check_detail(node):
 
 def check_voldctl(node):
     assert node.output("voldctl --mode script v i vol") == node.output("voldctl volume info vol")
-    says(node, "voldctl vol st vol", 2, "There is no `volume st`")
+    says(node, "voldctl vol st vol", 2, "Unknown command `volume st`")
     says(node, "voldctl volume info v", 1, "Volume v does not exist")
     assert node.output("voldctl volume info vol --xml") == node.output("gluster volume info vol --xml").split("<!--")[0]
     assert xml(node, "voldctl --xml volume info '[no]'", 1).findtext("opErrstr") == "Volume [no] does not exist"
@@ -142,7 +142,7 @@ def check_without_daemons(node1, node2):
     node1.kill_daemon()
     node2.kill_daemon()
     nodes.eventually("the same answers", lambda: [node1.output("gluster " + read) for read in reads] == before)
-    says(node1, "gluster volume info", 0, "voldmgmt does not run")
+    says(node1, "gluster volume info", 0, "voldmgmt is not running")
     says(node1, "gluster --mode=script volume stop vol", 1, "volume stop: vol: failed: Nothing was changed")
     assert texts(xml(node1, "gluster pool list --xml 2>&1"), ".//connected") == ["0", "0"]
     assert xml(node1, "gluster volume profile vol info --xml").findtext(".//brickCount") == "2"

@@ -3,6 +3,7 @@
 that talk to the replicas work with every voldmgmt dead."""
 
 import json
+import re
 import sys
 import time
 from typing import Any
@@ -46,7 +47,7 @@ def create_asks_nothing(node: Node) -> None:
     create = "voldctl volume create vol replica 3 node1:/srv/x node2:/srv/x 10.9.0.9:/srv/x"
     refusal = "not a peer"
     shown = node.run(f"script -qec '{create}' /dev/null").stdout
-    assert "(y/n)" not in shown and "older" not in shown and refusal in shown, shown
+    assert "(y/n)" not in shown and not re.search("older|can no longer", shown) and refusal in shown, shown
     scripted = node.run(create).stderr
     assert "(y/n)" not in scripted and refusal in scripted, scripted
 
@@ -82,8 +83,8 @@ def refuse_bad_commands(node: Node) -> None:
     volume(node, "hand-over vol node1:/elsewhere", 1, "not a brick")
     volume(node, f"hand-over vol {BRICKS[0]} {BRICKS[0]}", 1, "not another data replica")
     volume(node, "min-in-sync vol 0", 2, "the arguments are")
-    volume(node, "min-in-sync vol 1", 1, "Every set serves")
-    volume(node, f"promote vol {BRICKS[1]} --force", 1, "needs no promotion")
+    volume(node, "min-in-sync vol 1", 1, "No replica set is down")
+    volume(node, f"promote vol {BRICKS[1]} --force", 1, "no promotion is needed")
     volume(node, "h vol info split-brain", 0, "No file")
 
 
@@ -111,7 +112,7 @@ def hand_over_and_cut_off(node2: Node, node3: Node) -> None:
     node3.output("umount /srv/second")
     await_state(node3, "degraded")
     volume(node3, "heal vol info summary", 0, "2 of 3")
-    volume(node3, "ok-to-stop node1", 1, "would keep 1 of its copies")
+    volume(node3, "ok-to-stop node1", 1, "would have 1 of its copies")
     volume(node3, "ok-to-stop node2")
 
 
@@ -139,8 +140,8 @@ def promote_the_last(node1: Node, node2: Node, node3: Node) -> None:
     kill_brick(node1)
     kill_brick(node2)
     await_state(node3, "down")
-    volume(node3, "heal vol info", 3, "no primary answers")
-    volume(node3, f"promote vol {BRICKS[2]}", 1, "Every change that it lacks is lost")
+    volume(node3, "heal vol info", 3, "no primary responds")
+    volume(node3, f"promote vol {BRICKS[2]}", 1, "Every change that it is missing is lost")
     volume(node3, f"promote vol {BRICKS[2]} force", 0, f"is {BRICKS[2]}")
     node3.output("grep -q cut-off /srv/mnt/log && touch /srv/mnt/promoted")
 

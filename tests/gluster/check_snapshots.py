@@ -11,6 +11,11 @@ import sys
 import nodes
 
 CTL = "voldctl -y snapshot "
+FIRST_SNAPSHOT_NOTICES = (
+    "Enabling snapshots permanently. Servers that run a release before 0.4.0 can then no longer serve this volume.",
+    "Deleted or overwritten data keeps using disk space until the snapshots that contain it are deleted.",
+)
+FACTS_LEFT_TO_HELP = ("Mounts from before 0.4.0", "passthrough", "rebalance", "ENOSPC", "chmod", "snapshots.md")
 
 
 def says(node, command, exit_code, sentence):
@@ -46,13 +51,13 @@ def check_refusals_change_nothing(node):
         ("create a/b vol", "letters, digits"),
         ("create '' vol", "1 to 255"),
         (f"create {'a' * 240} vol", "1 to 255"),
-        ("create all vol no-timestamp", "another name"),
+        ("create all vol no-timestamp", 'cannot be named "all"'),
         ("create a none", "Volume none does not exist"),
         ("create a plain", "not started"),
         ("config vol keep daily", "24x1h"),
         ("config plain keep 2x1h", "not started"),
         ("delete none", "Snapshot none does not exist"),
-        ("clone a b", "no clones"),
+        ("clone a b", "cannot clone a snapshot"),
     ]:
         refused(node, command, sentence)
     for command in ("create a", "delete", "diff a", "restore a ''", "restore a home", "config vol keep"):
@@ -70,7 +75,12 @@ def check_page(node):
     """
     result = node.run(script + "\n".join(commands).replace("server1", node.name))
     print(result.stdout, result.stderr)
-    assert result.returncode == 0 and "ends passthrough" in result.stderr and "ENOSPC" in result.stderr
+    assert result.returncode == 0
+    for notice in FIRST_SNAPSHOT_NOTICES:
+        assert result.stderr.count(notice) == 1, notice
+    help_text = " ".join(node.output("voldctl snapshot create --help").split())
+    for fact in FACTS_LEFT_TO_HELP:
+        assert fact in help_text and fact not in result.stderr, fact
     assert node.output("cat /mnt/home/ada/report; tar -xOf /srv/monday.tar ./home/ada/report") == "draft\n" * 2
     assert "monday" not in names(node, "vol")
     assert "24x1h,30x1d" in result.stdout and "- /home/ada/report" in result.stdout
@@ -80,7 +90,7 @@ def check_names_of_two_volumes(node):
     node.output(f"{CTL} create both vol no-timestamp && {CTL} create both plain no-timestamp")
     refused(node, "create both vol no-timestamp", "already exists")
     refused(node, "delete both", "plain@both, vol@both")
-    refused(node, "diff plain@both vol@both", "one volume")
+    refused(node, "diff plain@both vol@both", "the same volume")
     for empty in ("delete volume ''", "delete @both"):
         refused(node, empty, "does not exist")
     node.output("touch /mnt/later")  # A restore asks only if it has something to do.
@@ -112,13 +122,14 @@ def check_without_management(node):
     restored = node.run(f"{CTL} restore {older} \"/it's\"")
     assert restored.returncode == 0, restored
     node.output(f"cd /mnt/it* && diff -r . .snaps/{older} && test -e ../outside")
-    node.output(re.search("To undo it: (.*)", restored.stderr)[1] + " -y && diff -r /mnt /mnt/.snaps/newer")
+    undo = re.search("To undo the restore, run: (.*)", restored.stderr)[1]
+    node.output(undo + " -y && diff -r /mnt /mnt/.snaps/newer")
 
-    assert "does not have" not in restored.stderr
-    says(node, f"{CTL} restore {older} /outside", 0, "does not have")
+    assert "does not exist in snapshot" not in restored.stderr
+    says(node, f"{CTL} restore {older} /outside", 0, "does not exist in snapshot")
     node.output(f"test ! -e /mnt/outside && {CTL} restore newer /outside && test -e /mnt/outside")
 
-    refused(node, "config vol keep 2x1h", "voldmgmt does not run")
+    refused(node, "config vol keep 2x1h", "voldmgmt is not running")
     assert answer(node, "list", 3)["snapshots"]
     node.output(CTL + "delete volume vol")
     assert names(node, "vol") == [] and names(node, "plain") == ["both"]
@@ -126,7 +137,7 @@ def check_without_management(node):
 
 def check_first_snapshot_in_outages(node1, node2):
     node2.kill_daemon()
-    refused(node2, "create a plain", "first snapshot needs voldmgmt")
+    refused(node2, "create a plain", "first snapshot of a volume requires voldmgmt")
     kill_brick(node2, "/srv/plain")
     refused(node1, "create a plain", "node2:/srv/plain")
     node2.start_daemon()
@@ -145,8 +156,8 @@ def check_dead_bricks(node1, node2):
     for path in ("/srv/plain", "/srv/vol"):
         kill_brick(node2, path)
     node1.output(CTL + "create b vol no-timestamp")
-    refused(node1, "create b plain", "needs every brick")
-    says(node1, CTL + "status volume plain", 3, "node2:/srv/plain does not answer")
+    refused(node1, "create b plain", "All bricks must be online")
+    says(node1, CTL + "status volume plain", 3, "node2:/srv/plain is offline")
 
 
 def check_one_too_many(node):

@@ -204,7 +204,7 @@ def crypto_policies(work: Path, build: Build) -> None:
     for node in (strict, *others):
         eventually(lambda: expect(f"the peers of {node.name}", node.ctl("pool", "list").count("Connected"), 3))
 
-    refused = {"has no Ed25519": "providers = providers\n[providers]\nbase = base\n[base]\nactivate = 1",
+    refused = {"does not support Ed25519": "providers = providers\n[providers]\nbase = base\n[base]\nactivate = 1",
                "security level": POLICY + "CipherString = DEFAULT:@SECLEVEL=4"}
     for number, (reason, settings) in enumerate(refused.items(), 4):
         node = start(number, settings)

@@ -30,7 +30,7 @@ def healthy_cluster_has_plots_clients_and_events(cluster, page):
 
 def task_shows_its_progress(cluster, page):
     cluster.begin_removal()
-    page.await_text("#tasks", "1 file and 4 KiB moved · waits for its commit")
+    page.await_text("#tasks", "1 file and 4 KiB moved · waiting for commit")
     page.await_text("#bricks", "leaving")
 
 
@@ -99,7 +99,7 @@ def killed_node_comes_first(cluster, page):
     page.await_text(".node.bad:first-child", cluster.last.address)
     page.await_text("#bricks tbody tr:first-child", MARKUP + "down")
     page.await_text("#volumes tbody tr:first-child", "down")
-    page.await_text("#doctor", f"Peer {cluster.last.address}")
+    page.await_text("#doctor", f"Server {cluster.last.address}")
     page.await_text("#events", "peer.silent")
     page.screenshot("node-killed")
 
@@ -110,7 +110,7 @@ def page_works_without_any_voldmgmt(cluster, page):
     page.await_text("#health", "No voldmgmt")
     page.await_text("#notices", "last changed")
     page.await_text("#summary", f"{BRICKS - 1} / {BRICKS}")
-    page.await_text("#doctor", "voldmgmt does not run")
+    page.await_text("#doctor", "voldmgmt is not running")
     page.screenshot("no-voldmgmt")
 
 
@@ -123,7 +123,7 @@ def nothing_was_loaded_from_elsewhere_or_has_failed(_cluster, page):
 def page_is_out_of_date_without_its_server(_cluster, page):
     page.server.terminate()
     page.await_text("#health", "Out of date")
-    page.await_text("#notices", "voldctl dashboard does not answer")
+    page.await_text("#notices", "voldctl dashboard does not respond")
     page.await_count("#bricks tbody tr", BRICKS)
     page.screenshot("out-of-date")
     page.driver.quit()

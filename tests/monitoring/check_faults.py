@@ -145,9 +145,9 @@ FAULTS = (
     Fault("secondary", drop_large_frames, "slower link", SLOW),
     Fault("primary", drop_large_frames, "slower link", SLOW, seconds=20),
     Fault("secondary", hang_disk, "slower disk", SLOW),
-    Fault("primary", hang_disk, "not in sync", DEGRADED, seconds=36),
+    Fault("primary", hang_disk, "still out of sync", DEGRADED, seconds=36),
     Fault("secondary", fail_disk, "", r'brick_disk_faulty\{.*host="HOST".*\} 1', online=2),
-    Fault("primary", freeze_process, "cannot be reached", r'brick_up\{.*host="HOST".*\} 0', online=2),
+    Fault("primary", freeze_process, "not reachable from its primary", r'brick_up\{.*host="HOST".*\} 0', online=2),
 )
 
 
@@ -202,7 +202,7 @@ def slow_replica_that_the_set_needs(site):
     writer = threading.Thread(target=(site.mount.path / "directory").mkdir)
     writer.start()
     try:
-        await_match(f"{site.secondary.brick_name} .*held up clients", site.doctor)
+        await_match(f"{site.secondary.brick_name} .*kept clients waiting", site.doctor)
     finally:
         sh(cure)
     writer.join()
@@ -212,7 +212,7 @@ def slow_replica_that_the_set_needs(site):
 
 def client_that_reaches_only_secondaries(site):
     cure = drop(f"ip saddr {CLIENT} ip daddr {site.primary.address} tcp dport 24200")
-    await_match(f"{site.primary.brick_name} .*has given up the primary's role", site.doctor)
+    await_match(f"{site.primary.brick_name} .*has handed over the primary role", site.doctor)
     await_match(f"primary_unreachable .*{site.primary.address}", Path(f"{site.mount.path}.log").read_text)
     sh(cure)
     # One host does not bring the role back.

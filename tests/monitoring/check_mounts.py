@@ -83,7 +83,8 @@ def users_own_mistakes_and_waits_raise_nothing(cluster, _):
 def stuck_call_shows_everywhere(cluster, _):
     dashboard, url = cluster.dashboard()
     name = cluster.name_on_each_brick("", "stuck")[-1]
-    said = rf"volume vol at {cluster.mount.path} on {socket.gethostname()} \(127.0.0.1\) has left a call unanswered"
+    said = (rf"volume vol at {cluster.mount.path} on {socket.gethostname()} \(127.0.0.1\) "
+            "has a system call that has been hanging")
     with cluster.client_cut_from(cluster.last):
         user = subprocess.Popen(["touch", cluster.mount.path / name])
         await_finding(cluster, said)
@@ -104,7 +105,7 @@ def frozen_mount_shows(cluster, _):
     (daemon,) = mount_daemons()
     os.kill(daemon, signal.SIGSTOP)
     try:
-        await_finding(cluster, f"{cluster.mount.path} does not answer")
+        await_finding(cluster, f"{cluster.mount.path} does not respond")
         await_match(r'mgmt_mount_broken\{.*new-tcp.*"silent"\} 1', lambda: metrics(cluster))
     finally:
         os.kill(daemon, signal.SIGCONT)
@@ -116,12 +117,12 @@ def failed_call_shows_even_if_no_brick_hears_of_it(cluster, _):
     name = cluster.name_on_each_brick("", "failing")[-1]
     with cluster.client_cut_from(cluster.last):
         expect("the error", error_of((cluster.mount.path / name).touch), "EIO")
-        await_finding(cluster, r"has just failed \d+ calls? \(\w+: Input/output error\)")
+        await_finding(cluster, r"has recently returned an error for \d+ system calls? \(\w+: Input/output error\)")
         await_match(r"cluster_mount_failures\{.*new-tcp.*\} [1-9]", lambda: metrics(cluster))
     with cluster.client_cut_from(*cluster.nodes):
         script = 'while sleep 1; do touch "$0" 2>/dev/null; done'
         user = subprocess.Popen(["sh", "-c", script, cluster.mount.path / name])
-        await_finding(cluster, f"{cluster.mount.path} has calls that hang or fail, and no brick has taken")
+        await_finding(cluster, f"{cluster.mount.path} has system calls that hang or fail, and could not report")
         user.kill()
     await_match("call_failed operation=", Path(f"{cluster.mount.path}.log").read_text)
 
@@ -134,7 +135,7 @@ def dead_mount_shows_until_it_is_mounted_again(cluster, _):
         cluster.mount.mount(cluster.build)
         (daemon,) = mount_daemons() - earlier
         os.kill(daemon, signal.SIGKILL)
-        await_finding(cluster, f"{cluster.mount.path} has lost its process")
+        await_finding(cluster, f"{cluster.mount.path} is dead, because its voldfs process has exited")
         await_match(r'mgmt_mount_broken\{.*new-tcp.*"dead"\} 1', lambda: metrics(cluster))
     run("umount", "-l", cluster.mount.path)
     cluster.mount.mount(cluster.build)
@@ -149,7 +150,7 @@ def mount_in_another_network_namespace_shows(cluster, _):
     mount.mount(cluster.build)
     cluster.change("volume", "stop", "vol")
     user = subprocess.Popen(["sh", "-c", 'while sleep 1; do touch "$0" 2>/dev/null; done', mount.path / "stopped"])
-    await_finding(cluster, f"{mount.path} has calls that hang or fail, and no brick has taken")
+    await_finding(cluster, f"{mount.path} has system calls that hang or fail, and could not report")
     user.kill()
 
 

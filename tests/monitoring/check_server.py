@@ -78,7 +78,7 @@ def slow_daemon_of_this_or_another_node_is_awaited(cluster, _url):
 def killed_node_is_shown_and_examined(cluster, url):
     cluster.kill(cluster.last)
     await_states(cluster, url, ["up", "up", "down"], ["up", "up", "down"])
-    await_value("doctor", lambda: f"Peer {cluster.last.address}" in str(listed(url, "doctor", "findings")), True)
+    await_value("doctor", lambda: f"Server {cluster.last.address}" in str(listed(url, "doctor", "findings")), True)
 
 
 def bricks_and_rates_need_no_voldmgmt(cluster, url):

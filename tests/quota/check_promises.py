@@ -79,7 +79,7 @@ def existing_tree_is_counted_and_followed(site: Site) -> None:
 def wrong_commands_change_nothing(site: Site) -> None:
     before = site.node.volumes()
     for path, cause in [("/none", "does not exist"), ("/.voldfs", "does not exist"), ("/early/file", "not a directory"),
-                        ("/users/lovelace/symlink", "not a directory"), ("users", "does not begin"),
+                        ("/users/lovelace/symlink", "not a directory"), ("users", "does not start with"),
                         ("/users/..", "contains"), ("/" + "x" * 300, "too long"), ("id:1", "not the id")]:
         expect_refusal(site, cause, "limit-usage", path, "1GB")
     expect_refusal(site, "comma", "limit-usage", "/early", "1,5GB")

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 VOLUME = "vol"
 WRITE_PROTECT = "brick.write-protect"
 DONE = (0, 3)
-FROM_FILES = "this is from its state directory"
+# The second wording is that of release 0.4.0, whose voldctl is used while only old servers are healthy.
+FROM_FILES = ("This output is based on the saved cluster state", "this is from its state directory")
 POLL_S = 0.4  # Each look at the cluster is a process, and asks every server.
 POLL_MAX_S = 2
 CURRENT_S = 60  # for a voldmgmt that runs to answer again
@@ -84,7 +85,8 @@ class Cluster:
         while True:
             answer = self.voldctl(*words)
             about = answer.body.get("about", {})
-            is_from_files = about.get("from_files") or FROM_FILES in answer.errors  # A refusal has no `about`.
+            # A refusal has no `about`.
+            is_from_files = about.get("from_files") or any(note in answer.errors for note in FROM_FILES)
             is_stale = is_from_files or about.get("quorum") is False and not self.site.fault
             if not is_stale or not self.site.has_management:
                 return answer

@@ -15,8 +15,11 @@ from table import FAULTS
 
 INTERRUPTED_SHARE = 0.15
 INTERRUPT_WITHIN_S = 0.4
-ADVISES_REPEATING = re.compile(r"[Tt]ry again|Give the command again|A mount that has died counts")
-KILLED_WRITER = "count as a writer for 20 s"  # A brick of 0.4.0 does not end the session of a killed restore early.
+# In both patterns, the second line is the wording of release 0.4.0.
+ADVISES_REPEATING = re.compile(r"[Tt]ry again|in the meantime\. Run the command again|A mount that has crashed"
+                               r"|Give the command again|A mount that has died counts")
+KILLED_WRITER = re.compile(r"can count as open for 20 seconds"
+                           r"|count as a writer for 20 s")
 TRY_AGAIN_S = 40  # An administrator follows that advice for so long.
 
 
@@ -38,15 +41,18 @@ def after(seconds: float) -> Callable[[], bool]:
     return lambda: time.monotonic() >= deadline
 
 
+def is_worth_repeating(site: Site, errors: str) -> bool:
+    if KILLED_WRITER.search(errors):
+        return "old" in site.conditions  # Only a brick of 0.4.0 does not end the session of a killed restore early.
+    return bool(ADVISES_REPEATING.search(errors))
+
+
 def persist(site: Site, *words: str, kill_when: Callable[[], bool] | None = None) -> Answer | None:
     """Repeats a command that says to try again."""
     is_over = after(0 if site.fault or "no-management" in site.conditions else TRY_AGAIN_S)
     while True:
         answer = site.cluster.voldctl(*words, kill_when=kill_when)
-        if not answer or answer.status in DONE or is_over():
-            return answer
-        if not ADVISES_REPEATING.search(answer.errors) and not (KILLED_WRITER in answer.errors
-                                                                and "old" in site.conditions):
+        if not answer or answer.status in DONE or is_over() or not is_worth_repeating(site, answer.errors):
             return answer
         time.sleep(POLL_S)
 

@@ -74,7 +74,7 @@ refused "is not installed" "${quickstart[@]}" --installed
 refused "has no voldmgmt" "${quickstart[@]}" --build=/nothing
 refused "must be a multiple" tools/quickstart --nodes=4 --replica=3
 for place in "127.0.0.4 24106" "0.0.0.0 24107" "127.0.0.2 24108"; do
-	refused "listens on * port ${place#* }" python3 -c 'import socket, subprocess, sys
+	refused "is listening on * port ${place#* }" python3 -c 'import socket, subprocess, sys
 with socket.create_server((sys.argv[1], int(sys.argv[2]))):
     sys.exit(subprocess.run(sys.argv[3:]).returncode)' "${place% *}" "${place#* }" "${quickstart[@]}"
 done

@@ -17,8 +17,10 @@ from harness.cluster import DONE, Cluster  # noqa: E402
 from harness.mounts import Mount  # noqa: E402
 from upgrade import logs, replication  # noqa: E402
 
+ABOUT_OLD_RELEASES = r"[Oo]lder|too old|can no longer|first (0\.1\.0 )?release"
 
-def expect_said(node, line, status, wanted="", unwanted="[Oo]lder"):
+
+def expect_said(node, line, status, wanted="", unwanted=ABOUT_OLD_RELEASES):
     said = node.said(*line.split(), statuses=(status,))
     expect(f"whether `{line}` says {wanted!r}, and {unwanted!r}:\n{said}",
            (bool(re.search(wanted, said, re.DOTALL)), bool(re.search(unwanted, said))), (True, False))
@@ -47,7 +49,7 @@ def removal_waits_for_its_commit(node, work):
     await_said(node, "status", 0, "plain +healthy")
     expect_said(node, f"volume replace-brick plain {old} {new} start force", 0)
     commit = f"volume remove-brick plain {old} commit"
-    await_said(node, "status", 1, f"is leaving.*voldctl {commit}")
+    await_said(node, "status", 1, f"is being removed from the volume.*voldctl {commit}")
     await_said(node, commit, 0)
     await_said(node, "status", 0, "plain +healthy +Distribute +1 of 1")
 
@@ -66,7 +68,7 @@ def rebalance_leaves_files(cluster, work):
     expect_said(node, f"volume add-brick linked {node.address}:{bricks[1]} force", 0, unwanted="root file system")
     rebalance = "volume rebalance linked"
     await_said(node, f"{rebalance} start", 0)
-    skipped = rf"not all files have moved \([1-9]\d* skipped.*voldctl {rebalance} start force.*voldctl {rebalance} stop"
+    skipped = rf"not all files were moved \([1-9]\d* skipped.*voldctl {rebalance} start force.*voldctl {rebalance} stop"
     await_said(node, "status", 1, skipped)
     expect_said(node, f"{rebalance} stop", 0)
     await_said(node, "status", 0, "All is well")
@@ -101,11 +103,12 @@ def servers_die(cluster, work):
         node.stop()
     await_said(first, "status", 3, "vol +healthy .*systemctl start voldmgmt")
     os.kill(int((work / "new/.voldfs/lock").read_text()), signal.SIGKILL)
-    await_said(second, "status", 1, f"plain +down .*vol +healthy .*No answer from {first.address}:{work}/new")
+    await_said(second, "status", 1, f"plain +down .*vol +healthy .*or do not respond: {first.address}:{work}/new")
     os.kill(third.brick_pid(), signal.SIGKILL)
     await_said(first, "status", 1, "vol +degraded +Replicate +2 of 3")
     os.kill(second.brick_pid(), signal.SIGKILL)
-    waits = f"waits for a majority: it needs 2 of its 3 replicas, and lacks {second.brick_name}, {third.brick_name}"
+    waits = ("waiting for a quorum, which requires 2 of its 3 replicas. "
+             f"These replicas are offline or have a faulty disk: {second.brick_name}, {third.brick_name}")
     await_said(first, "status", 1, f"vol +down .*{waits}")
     await_said(first, "doctor", 1, waits)
     expect_said(first, "volume status vol", 3, "Health of volume vol: down", "in sync")
@@ -138,7 +141,8 @@ def check(build, work):
                ["vol", "healthy", 1, disk.f_blocks * disk.f_frsize])
 
     eventually(is_well)
-    expect("a note on older releases", "older" in first.said("volume", "quota", "vol", "enable", statuses=DONE), False)
+    said = first.said("volume", "quota", "vol", "enable", statuses=DONE)
+    expect(f"a note on older releases in {said!r}", bool(re.search(ABOUT_OLD_RELEASES, said)), False)
     await_said(first, "doctor", 0, "Nothing is wrong")
     slips_get_the_nearest_word(first)
     removal_waits_for_its_commit(first, work)

@@ -21,7 +21,7 @@ def expect_refusal(cluster: Cluster, new: Build) -> None:
     before = cluster.first.volumes()
     for node in cluster.nodes:
         answer = add_brick(cluster, node, new, statuses=(1,))
-        if "older" not in answer:
+        if "older" not in answer and "too old for this change" not in answer:
             raise Failed(f"add-brick on {node.name} does not blame the older voldmgmt: {answer}")
     expect("the volumes after a refused add-brick", cluster.first.volumes(), before)
 
@@ -41,7 +41,7 @@ def expect_old_node_refused(cluster: Cluster, work: Path, old: Build) -> None:
     node.await_daemon()
     token = node.ctl("peer", "token").strip()
     answer = cluster.first.ctl("--json", "peer", "probe", node.address, f"--token={token}", statuses=(1,))
-    if "older voldmgmt" not in answer:
+    if "runs an older release, which does not support features" not in answer:
         raise Failed(f"the probe of an old node does not blame its voldmgmt: {answer}")
     node.stop()
 

@@ -62,7 +62,7 @@ def expect_old_rules_to_stay(cluster: Cluster) -> None:
     """While a brick is old."""
     def is_refused() -> None:
         error = cluster.first.ask("volume", "quota", VOLUME, "upgrade", statuses=(1,))["error"]
-        expect(f"the cause in {error!r}", "runs an older voldbrick" in error, True)
+        expect(f"the cause in {error!r}", "runs a release older than 0.4.0" in error, True)
 
     eventually(is_refused)
     cluster.first.ctl("volume", "quota", VOLUME, "disable", statuses=DONE)

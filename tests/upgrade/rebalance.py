@@ -12,7 +12,7 @@ from harness.mounts import Mount
 def expect_refusal(cluster: Cluster) -> None:
     """While a brick is old, no task may begin."""
     answer = cluster.first.ctl("--json", "volume", "rebalance", VOLUME, "start", statuses=(1,))
-    if "older voldbrick" not in answer:
+    if "runs an older release, which cannot move files" not in answer:
         raise Failed(f"rebalance does not blame the older brick: {answer}")
 
 
@@ -35,7 +35,7 @@ def rebalance(cluster: Cluster, must_warn: bool = False) -> int:
     first = cluster.first
     first.ctl("volume", "set", VOLUME, "cluster.rebal-throttle", "aggressive")
     said = first.said("volume", "rebalance", VOLUME, "start")
-    if must_warn and "older releases" not in said:
+    if must_warn and "can no longer use this volume" not in said:
         raise Failed(f"rebalance does not warn beside an old mount: {said}")
     task = first.ask("volume", "rebalance", VOLUME, "status", "--watch", statuses=DONE)["task"]
     expect("the state of the rebalance", task["state"], "completed")
