@@ -149,7 +149,7 @@ TEST_F(Rebalance, BrickIsDown_TheReportSaysSo_AndTheTaskGoesOnWhenItIsBack) {
   SteppedMovers movers(cluster);
   cluster.stop(3);
   EXPECT_NE(movers.each.at(1).pass(), dht::Rebalancer::Next::kNothing);
-  EXPECT_THAT(report_of(cluster, 1)["waiting"].dump(), testing::HasSubstr("b3 does not answer."));
+  EXPECT_THAT(report_of(cluster, 1)["waiting"].dump(), testing::HasSubstr("b3 does not respond."));
   cluster.restart(3);
   ASSERT_EQ(movers.finish(), "");
   expect_as(before);
@@ -396,7 +396,7 @@ TEST_F(FullBrick, AllOthersAreFull_FilesWaitForRoom) {
   SteppedMovers movers(cluster);
   ASSERT_TRUE(eventually([&] {
     return movers.pass() ||
-           report_of(cluster, 1)["waiting"].dump().find("No other brick has room") != std::string::npos;
+           report_of(cluster, 1)["waiting"].dump().find("No other brick has enough free space") != std::string::npos;
   })) << report_of(cluster, 1);
   EXPECT_EQ(report_of(cluster, 1)["state"], "in progress");
   expect_as(before);

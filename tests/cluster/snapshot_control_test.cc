@@ -97,7 +97,7 @@ TEST_F(SnapshotControl, BadOrTakenNameOrOneTooMany_IsRefusedBeforeAnyStep) {
   ASSERT_EQ(take("a"), "");
   once_before(Step::kPrepare, [] { ADD_FAILURE(); });
   EXPECT_EQ(take("a"), "Snapshot a already exists.");
-  EXPECT_THAT(take("a/b"), testing::HasSubstr("consists of"));
+  EXPECT_THAT(take("a/b"), testing::HasSubstr("may contain only"));
   for (const size_t size : {0, 240})
     EXPECT_THAT(error_of(dht::take_snapshot(*volume_, {.name = std::string(size, 'x')})),
                 testing::HasSubstr("1 to 255"));
@@ -160,9 +160,9 @@ TEST_F(SnapshotControl, BrickIsDown_OnlyTakingIsRefusedAndTheAgentTellsItLater) 
   ASSERT_EQ(take("a"), "");
   const auto agent = agent_of(1);
   cluster_.stop(3);
-  EXPECT_THAT(take("b"), testing::HasSubstr("needs every brick"));
+  EXPECT_THAT(take("b"), testing::HasSubstr("All bricks must be online"));
   EXPECT_THAT(dht::list_snapshots(*volume_).value().brick_errors,
-              testing::ElementsAre(testing::EndsWith(cluster_.map().brick(3)->path + " does not answer.")));
+              testing::ElementsAre(testing::EndsWith(cluster_.map().brick(3)->path + " does not respond.")));
   EXPECT_EQ(error_of(dht::delete_snapshot(*volume_, "a")), "");
   cluster_.restart(3);
   EXPECT_TRUE(eventually([&] { return names_at(3).empty(); }));
@@ -171,7 +171,7 @@ TEST_F(SnapshotControl, BrickIsDown_OnlyTakingIsRefusedAndTheAgentTellsItLater) 
 TEST_F(SnapshotControl, HomeIsDown_ListsButDoesNotDelete) {
   ASSERT_EQ(take("a"), "");
   cluster_.stop(1);
-  EXPECT_THAT(error_of(dht::delete_snapshot(*volume_, "a")), testing::HasSubstr("does not answer"));
+  EXPECT_THAT(error_of(dht::delete_snapshot(*volume_, "a")), testing::HasSubstr("does not respond"));
   const dht::MergedSnapshotList found = dht::list_snapshots(*connect()).value();
   EXPECT_FALSE(found.is_authoritative);
   EXPECT_NE(found.list.find("a"), nullptr);

@@ -98,7 +98,7 @@ TEST_P(SnapshotIds, NewDirectory_WithAnOldId_ChangesNoSnapshot) {
   expect_snapshot_unchanged();
   const auto refused = dht::restore_snapshot(*server(), snapshot_, {.undo_name = "undo"});
   ASSERT_FALSE(refused);
-  EXPECT_THAT(refused.error(), testing::HasSubstr("has the id of a file"));
+  EXPECT_THAT(refused.error(), testing::HasSubstr("has the same internal ID as a file"));
   take();
   const auto other = cluster_.mount();
   ASSERT_EQ(code(other->rmdir(other->root(), file_name_, kRoot)), 0);

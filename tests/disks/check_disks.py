@@ -93,7 +93,7 @@ def bad_sectors(build, work):
         run("sync", "-f", site.first.brick)
         expect(f"whether the sector with {errno.errorcode[error]} is still bad", site.drive.is_spoilt(), False)
         expect("the repaired copy", (site.first.brick / "dir" / name).read_bytes(), CONTENT)
-        site.expect_said("doctor", f"disk0/brick of volume vol has met damage.*{name}")
+        site.expect_said("doctor", f"disk0/brick of volume vol has found damage.*{name}")
     block = first_byte_on_xfs(site.first.brick / "dir")
     for error in (errno.ENODATA, errno.EILSEQ):
         site.first.ctl("volume", "reset-brick", "vol", site.first.brick_name, "start", statuses=DONE)
@@ -165,16 +165,16 @@ def last_copies(build, work):
     replace = f"volume replace-brick vol {third.brick_name} {third.brick_name}2 start force"
     for line in (replace, f"volume reset-brick vol {third.brick_name} start",
                  f"volume remove-brick vol replica 2 {third.brick_name} force"):
-        site.expect_said(line, "may have the only sound copy", (1,))
-    site.expect_said(f"volume ok-to-stop {third.address}", "only copies with a tie", (1,))
+        site.expect_said(line, "may have the only intact copy", (1,))
+    site.expect_said(f"volume ok-to-stop {third.address}", "only with copies that .* differ without a majority", (1,))
 
     # A heal has to change the tied file.
     os.kill(third.brick_pid(), signal.SIGKILL)
     (site.mount.path / "file").write_bytes(b"new")
-    eventually(lambda: site.expect_said("doctor", "may be the only sound copy.*Restore"))
+    eventually(lambda: site.expect_said("doctor", "may be the only intact copy.*Restore"))
     site.verify()
-    site.expect_said("volume quarantine vol discard all", "may hold the only sound copy", (1, 3))
-    site.expect_said(replace, "quarantine of brick .* may hold the only sound copy", (1,))
+    site.expect_said("volume quarantine vol discard all", "may contain the only intact copy", (1, 3))
+    site.expect_said(replace, "quarantine of brick .* may contain the only intact copy", (1,))
     (kept,) = (entry for brick in first.ask("volume", "quarantine", "vol")["bricks"] for entry in brick["entries"])
     first.ctl("volume", "quarantine", "vol", "restore", kept["id"], work / "kept")
     expect("the kept copy", (work / "kept").read_bytes(), b"node3" + CONTENT[5:])
@@ -244,11 +244,11 @@ def verifications(build, work):
         later.write_bytes(CONTENT.upper())
         site.verify()
     expect("the copy behind the error", later.read_bytes(), CONTENT)
-    site.expect_said("doctor", "was not verified to the end. It has left out /dir")
+    site.expect_said("doctor", "could not be verified completely. It has left out /dir")
     eventually(lambda: expect_metric("verification_failing.* 1"))
     site.verify()
     eventually(lambda: expect_metric("verification_failing.* 0"))
-    site.expect_said("doctor", r"\A(?!.*(verified|overdue|swept))")
+    site.expect_said("doctor", r"\A(?!.*(verified|overdue|metadata sweep))")
 
 
 def new_files(build, work):
@@ -325,7 +325,7 @@ def unreadable_directory(build, work):
 
     eventually(lambda: expect("the readable files that have not moved", files_left(), []))
     eventually(lambda: site.expect_said(f"{removal} commit", "not complete.*/dir5: The brick cannot read it", (1,)))
-    site.expect_said("doctor", "is held up")
+    site.expect_said("doctor", r"is blocked \(")
 
 
 if __name__ == "__main__":

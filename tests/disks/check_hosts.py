@@ -76,13 +76,13 @@ def no_acls(build, work):
         run("mkfs.btrfs", "-q", f"{disk}.img")
         run("mount", "--mkdir", "-o", f"loop,{acls}", f"{disk}.img", disk)
     cluster = cluster_on(build, work, disks)
-    expect_refusal(cluster.first, replica_set(cluster), "has no POSIX ACLs, and would refuse")
+    expect_refusal(cluster.first, replica_set(cluster), "does not support POSIX ACLs, and would reject")
     run("mount", "-o", "remount,noacl", disks[2])
     expect_said(cluster.first, f"volume create other {cluster.nodes[1].brick_name}2", "zfs set acltype=posix")
     cluster.is_one_set = True
     cluster.create_volume({"brick.min-free": "0"})
     expect_modes_decide(build, work, cluster)
-    expect_said(cluster.first, "doctor", "has no POSIX ACLs", (0, 1))
+    expect_said(cluster.first, "doctor", "does not support POSIX ACLs", (0, 1))
 
 
 def zfs_datasets(build, work):
@@ -146,7 +146,7 @@ def hung_disk(build, work):
     subprocess.run(["mount", "-it", "fuse", "-o", options, "hung", node.brick], pass_fds=[device], check=True)
 
     brick_said, brick = start("brick.notify", build.bin / "voldbrick", f"--flagfile={conf}")
-    expect("the brick's first word", brick_said.recv(512).split(b":")[0], b"READY=1\nSTATUS=Does not serve yet")
+    expect("the brick's first word", brick_said.recv(512).split(b":")[0], b"READY=1\nSTATUS=Not serving yet")
     # Under systemd, voldmgmt's brick is the one above. Without, it would start a second one that races for the disk.
     never_ready = work / "never-ready"
     never_ready.write_text("#!/bin/sh\nexec sleep infinity\n")
@@ -156,7 +156,7 @@ def hung_disk(build, work):
     run("umount", "--lazy", "--no-canonicalize", node.brick)
     node.await_daemon()
     os.close(device)
-    while b"STATUS=Serves" not in brick_said.recv(512):
+    while b"STATUS=Serving" not in brick_said.recv(512):
         expect("the brick's exit status", brick.poll(), None)
 
 

@@ -31,7 +31,7 @@ bool have_movers_ended(const std::vector<status::MoverReport>& reports) {
 
 bool has_met_damage(const status::MoverReport& report) {
   return std::ranges::any_of(report.waiting, [](const status::Waiting& each) {
-    return each.reason.ends_with("cannot read it.") || each.reason.find("has reported an error") != std::string::npos;
+    return each.reason.ends_with("cannot read it.") || each.reason.find("reported an error") != std::string::npos;
   });
 }
 

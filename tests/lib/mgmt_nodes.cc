@@ -117,7 +117,7 @@ void MgmtNodes::start_node(Node& node) {
       [&] {
         if (fault_points_ && ended(node)) return true;
         const Output output = ctl(node, {"volume", "list"});
-        return output.code == 0 || (output.code == 3 && output.err.find("does not run") == std::string::npos);
+        return output.code == 0 || (output.code == 3 && output.err.find("is not running") == std::string::npos);
       },
       60s));
 }

@@ -123,13 +123,13 @@ TEST_F(MountAccess, RejectedAddress_RunningOrNew_IsToldWhy) {
   EXPECT_NE(0, write_file(remote / "refused", 1));
   EXPECT_TRUE(eventually([&] { return write_file(remote / "refused", 1) == EACCES; }));
   EXPECT_TRUE(eventually([&] { return fails(::access((remote / "file0").c_str(), R_OK)) == EACCES; }));
-  EXPECT_TRUE(comes_to_log("auth.reject refuses this host's address"));
+  EXPECT_TRUE(comes_to_log("auth.reject denies access from this host's address"));
   EXPECT_FALSE(std::filesystem::exists(local / "refused"));
 
   const Output refused = run_program({"mount.voldfs", volume_.map_file(), volume_.native(), "-o",
                                       "transport=tcp,log-file=" + (volume_.directory() / "refused").string()});
   EXPECT_NE(0, refused.code);
-  EXPECT_NE(std::string::npos, refused.err.find("auth.reject refuses this host's address")) << refused;
+  EXPECT_NE(std::string::npos, refused.err.find("auth.reject denies access from this host's address")) << refused;
 
   set_option("auth.reject", "");
   EXPECT_TRUE(eventually([&] { return writes_files(remote); }));

@@ -139,7 +139,7 @@ TEST_F(MountHelper, WrongPaths_AreNamedWithTheCause) {
                                                        {"vol.json here -o log-file=vol.json/x", "Not a directory"},
                                                        {"vol.json here -o subdir-mount=../x", "not in the volume"},
                                                        {"vol.json " + brick, "is a brick"},
-                                                       {"vol.json " + brick + "/d", "lies in the brick"},
+                                                       {"vol.json " + brick + "/d", "is inside the brick"},
                                                        {"vol.json .", "would hide the brick"}};
   for (const auto& [arguments, cause] : cases) {
     const Output refused = in_directory("voldfs -o log-file=/dev/null " + arguments);

@@ -92,7 +92,7 @@ TEST(MountOptions, Remount_WithVoldfsOwn_SaysThatTheyHaveNoEffect) {
   EXPECT_EQ(quiet.code, 0);
   EXPECT_EQ(quiet.err, "");
   EXPECT_EQ(told.code, 0);
-  EXPECT_NE(told.err.find("no effect on a mount that is there: on-brick-down=error."), std::string::npos) << told;
+  EXPECT_NE(told.err.find("a remount cannot change these options: on-brick-down=error."), std::string::npos) << told;
 }
 
 TEST(MountOptions, NoallowOther_KeepsOthersOut) {

@@ -44,7 +44,7 @@ TEST_F(RefusedDiskFault, ReadOnly_IsRefused) {
   volume.kill_brick(0);
   ASSERT_EQ(fails(::mount(nullptr, volume.brick_path(0).c_str(), nullptr, MS_REMOUNT | MS_RDONLY, nullptr)), 0);
   const std::string said = refusal(volume, {"--path=" + volume.brick_path(0).string(), "--listen=127.0.0.1:0"});
-  EXPECT_NE(said.find("is on a read-only file system: mount it writable"), std::string::npos) << said;
+  EXPECT_NE(said.find("is on a read-only file system. Remount it read-write"), std::string::npos) << said;
 }
 
 TEST_F(RefusedDiskFault, WithoutAttributes_IsRefused) {

@@ -125,15 +125,15 @@ TEST(RestoreCases, Restore_ThatCannotBeDone_ChangesNothing) {
   const unique_fd idle(::open((site.root / "idle").c_str(), O_WRONLY | O_CLOEXEC));
   const unique_fd busy(::open((site.root / "busy").c_str(), O_WRONLY | O_CLOEXEC));
   for (const auto& [path, cause] : std::map<std::string, std::string>{{"", "is empty"},
-                                                                      {"/d/../busy", "cannot have the name"},
+                                                                      {"/d/../busy", "must not contain the component"},
                                                                       {"/nowhere", "Neither"},
-                                                                      {"/d/f", "no directory /d now"},
+                                                                      {"/d/f", "currently has no directory /d."},
                                                                       {"/large", " MiB on brick"},
                                                                       {"/busy", "/busy is open for writing"}})
     EXPECT_THAT(site.refusal(snapshot, path), testing::HasSubstr(cause));
   EXPECT_EQ(site.restore(snapshot, "/d").names_restored, 2U);
   site.run("rm busy; mv idle moved");
-  EXPECT_THAT(site.refusal(snapshot, "/busy"), testing::HasSubstr("removed file /busy is open"));
+  EXPECT_THAT(site.refusal(snapshot, "/busy"), testing::HasSubstr("deleted file /busy is open"));
   EXPECT_EQ(site.restore(snapshot, "/idle").copied_bytes, 2U);
   site.servers.site().remove(snapshot.name);
   EXPECT_THAT(site.refusal(snapshot), testing::HasSubstr("has been deleted"));
@@ -151,7 +151,7 @@ TEST(RestoreCases, File_ThatIsWrittenAfterTheRestoreHasBegun_IsLeftAlone) {
     };
     const auto result = site.try_restore(snapshot, {.progress = write_once});
     ASSERT_FALSE(result);
-    EXPECT_THAT(result.error(), testing::HasSubstr("/" + name + ": it has changed meanwhile"));
+    EXPECT_THAT(result.error(), testing::HasSubstr("/" + name + ": it was changed during the restore"));
     EXPECT_EQ(site.run("cat " + name), "2\nlate\n");
   }
 }

@@ -60,7 +60,7 @@ TEST(RestoreCases, Preview_SaysWhatWouldChange_AndChangesNothing) {
 
   site.run("touch d/later");
   const auto late = site.try_restore(snapshot, {.path = "/d", .agreed = preview});
-  EXPECT_THAT(late ? "" : late.error(), testing::HasSubstr("since the question"));
+  EXPECT_THAT(late ? "" : late.error(), testing::HasSubstr("since the restore was previewed"));
   site.run("rm d/later");
   EXPECT_TRUE(site.try_restore(snapshot, {.path = "/d", .agreed = preview}));
 }
@@ -77,7 +77,7 @@ TEST(RestoreCases, Path_ThroughRenamedDirectoriesAndLinks_MeansWhatSnapsShows) {
     EXPECT_EQ(site.run("ls smith/plans/one"), "smith/plans/one\n") << path;
   }
   for (const auto& [path, cause] :
-       std::map<std::string, std::string>{{"/current/", "led elsewhere"},
+       std::map<std::string, std::string>{{"/current/", "was different in the snapshot"},
                                           {"/absolute/plans", "where the volume is mounted"},
                                           {"/up/file", "out of the volume"},
                                           {"/file/", "not a directory"}})
@@ -231,7 +231,8 @@ TEST(RestoreCases, RemovedHardLinks_CountOnlyInQuotasThatLackTheirFile) {
   limit_directory(site, "other", 500'000);
   site.restore(snapshot, "/backups/day2");
   EXPECT_EQ(site.run("stat -c %h backups/day2/f"), "2\n");
-  EXPECT_THAT(site.refusal(snapshot, "/other/day3"), testing::HasSubstr("exceed a quota above /other/day3"));
+  EXPECT_THAT(site.refusal(snapshot, "/other/day3"),
+              testing::HasSubstr("exceed the quota of a directory above /other/day3"));
 }
 
 TEST(RestoreCases, RemovedFiles_ThatARebalanceHadMoved_NeedNoSpaceForTheirData) {
@@ -307,7 +308,7 @@ TEST(RestoreCases, Files_ThatHaveTradedSpaceOrPlacesInFullQuotas_ComeBack) {
     EXPECT_EQ(mismatches(manifest_of(site.root), expected), "") << harm;
   }
   site.run("mv p/a .; cp a p/other");
-  EXPECT_THAT(site.refusal(snapshot, "/p/a"), testing::HasSubstr("exceed a quota above /p/a"));
+  EXPECT_THAT(site.refusal(snapshot, "/p/a"), testing::HasSubstr("exceed the quota of a directory above /p/a"));
   site.run("rm p/other");
   limit_directory(site, "p", 500'000);
   EXPECT_THAT(site.refusal(snapshot), testing::HasSubstr("exceed the quota of /p"));

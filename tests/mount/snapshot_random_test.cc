@@ -196,7 +196,7 @@ class SnapshotTrial {
     std::ifstream findings(volume().directory() / "voldcheck.log");
     for (std::string line; std::getline(findings, line);) {
       if (has_lost_changes_ && (line.starts_with("error no-home ") || line.starts_with("error orphan "))) --errors;
-      if (line.ends_with(" is at home, and lies in another directory than its record says")) --errors;
+      if (line.ends_with(" is on its home brick, but not in the parent directory that its record specifies")) --errors;
     }
     EXPECT_EQ(errors, 0);
   }

@@ -87,7 +87,7 @@ TEST(SecretTextTest, Parse_CaseAndWhiteSpace_DoNotMatter) {
   const std::string lower(64, 'c'), upper(64, 'C');
   for (const std::string& text : {lower, upper + "\r\n", "\n " + lower + " \n\n", "\xef\xbb\xbf" + lower})
     EXPECT_EQ(secret_digits(parse_secret_text(text, "It").value()), lower);
-  EXPECT_THAT(refusal_of(parse_secret_text(lower + "\n\n# mine", "It")), HasSubstr("line 3 has more text"));
+  EXPECT_THAT(refusal_of(parse_secret_text(lower + "\n\n# mine", "It")), HasSubstr("line 3 has extra text"));
   EXPECT_THAT(refusal_of(parse_secret_text(lower.substr(1), "It")), HasSubstr("line 1 has 63"));
   EXPECT_THAT(refusal_of(parse_secret_text("\n", "It")), HasSubstr("empty"));
 }
@@ -125,7 +125,7 @@ TEST(JsonInputTest, Limits_AreExact) {
 TEST(JsonInputTest, SyntaxError_NamesTheLine) {
   const auto parse = [](const std::string& text) { return refusal_of(parse_json(text, kSmallJson, "It")); };
   EXPECT_EQ(parse(" \n"), "It is not JSON: it is empty.");
-  EXPECT_EQ(parse("{\r\n\"a\": 1,"), "It is not JSON: it is cut off on line 2.");
+  EXPECT_EQ(parse("{\r\n\"a\": 1,"), "It is not JSON: it ends unexpectedly on line 2.");
   EXPECT_EQ(parse("{\n\"a\": 1,\n}"), "It is not JSON: line 3 has unexpected text at column 1.");
   EXPECT_EQ(parse("[\n\"caf\xe9\"]"), "It is not JSON: line 2 is not UTF-8.");
   EXPECT_EQ(parse("1e999"), "It has a number that is too large.");
@@ -144,7 +144,7 @@ TEST(JsonInputTest, CauseOf_HasNoWordsOfALibrary) {
   EXPECT_EQ(cause([&] { std::ignore = object.at("op"); }), "the field \"op\" is missing");
   EXPECT_EQ(cause([&] { std::ignore = object.value("a", ""); }), "a field has the type number instead of string");
   EXPECT_EQ(cause([&] { std::ignore = object.at("a").at("b"); }), "a field has the wrong type");
-  EXPECT_EQ(cause([] { std::ignore = nlohmann::json("\xe9").dump(); }), "a text is not UTF-8");
+  EXPECT_EQ(cause([] { std::ignore = nlohmann::json("\xe9").dump(); }), "a string is not valid UTF-8");
   EXPECT_EQ(cause([] { std::ignore = std::stoi("x"); }), "a value is missing or out of range");
 }
 

@@ -71,9 +71,9 @@ TEST_F(StoreOfGrownVolume, FirstTask_LocksOutOlderPrograms_AndKeepsTheDate) {
 
 TEST_F(StoreOfGrownVolume, OutdatedDisk_IsRefusedAlsoWithAMapThatForgetsIt) {
   map()["bricks"][0]["generation"] = 1;
-  EXPECT_NE(std::string::npos, open_with_next_map().find("was given up"));
+  EXPECT_NE(std::string::npos, open_with_next_map().find("was removed or replaced"));
   map()["bricks"][0]["generation"] = 0;
-  EXPECT_NE(std::string::npos, open_with_next_map().find("was given up"));
+  EXPECT_NE(std::string::npos, open_with_next_map().find("was removed or replaced"));
 }
 
 }  // namespace

@@ -75,9 +75,9 @@ TEST_F(StoreOpen, NoSuchDirectory_SaysSo) {
 
 TEST_F(StoreOpen, FileSystemLacksACall_NoBrickIsMade_AnExistingOneStarts) {
   const std::pair<test::FailingCall, const char*> lacks[] = {{{SYS_renameat2, EINVAL}, "RENAME_NOREPLACE"},
-                                                             {{SYS_linkat, EPERM}, "has no hard links"},
-                                                             {{SYS_symlinkat, EPERM}, "has no symbolic links"},
-                                                             {{SYS_mknodat, EEXIST}, "upper case from lower case"}};
+                                                             {{SYS_linkat, EPERM}, "does not support hard links"},
+                                                             {{SYS_symlinkat, EPERM}, "does not support symbolic links"},
+                                                             {{SYS_mknodat, EEXIST}, "is not case-sensitive"}};
   options_.init = true;
   for (const auto& lack : lacks) {
     test::with_failing_call(lack.first, [&] { EXPECT_THAT(refusal(options_), HasSubstr(lack.second)); });
@@ -158,7 +158,7 @@ TEST_F(StoreOpen, FilesOfAnotherVolume_AreNotAdopted) {
   options_.map_file = write_map("other.json", Id::random(), brick_, 1);
   auto refused = Store::init(options_);
   ASSERT_FALSE(refused.has_value());
-  EXPECT_THAT(refused.error(), HasSubstr("it holds files of another volume"));
+  EXPECT_THAT(refused.error(), HasSubstr("it contains files of another volume"));
   // Of its own it becomes the brick that it was.
   options_.map_file = own;
   ASSERT_TRUE(Store::init(options_).has_value());
@@ -201,7 +201,7 @@ TEST_F(StoreOpen, ServedAlready_NamesTheProcess) {
   options_.init = true;
   auto store = Store::open(options_);
   ASSERT_TRUE(store.has_value()) << store.error();
-  EXPECT_THAT(refusal(options_), HasSubstr("served already, by process " + std::to_string(::getpid())));
+  EXPECT_THAT(refusal(options_), HasSubstr("already running as process " + std::to_string(::getpid())));
   store->reset();
   EXPECT_EQ("opened", refusal(options_));
 }
@@ -246,9 +246,9 @@ TEST_F(StoreOpen, FileSystemWithoutHandlesOrAttributes_IsRefused) {
 TEST_F(StoreOpen, NewerFormat_IsRefused) {
   ASSERT_TRUE(Store::init(options_).has_value());
   std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 2})";
-  EXPECT_THAT(refusal(options_), HasSubstr("newer format"));
+  EXPECT_THAT(refusal(options_), HasSubstr("newer on-disk format"));
   std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 1, "incompat": 1024})";
-  EXPECT_THAT(refusal(options_), HasSubstr("newer format"));
+  EXPECT_THAT(refusal(options_), HasSubstr("newer on-disk format"));
   std::ofstream(options_.path + "/.voldfs/brick.json") << "not JSON";
   EXPECT_THAT(refusal(options_), HasSubstr("damaged"));
 }
@@ -410,7 +410,7 @@ TEST_F(StoreOpen, DiskIsFull_NoBrickIsMadeUntilThereIsRoom) {
     for (off_t step = 256 << 20; step >= 4096; step /= 2)
       while (::posix_fallocate(fd.get(), size, step) == 0) size += step;
   }
-  EXPECT_THAT(refusal(options_), HasSubstr("is full: free some space"));
+  EXPECT_THAT(refusal(options_), HasSubstr("is full. Free some space"));
   options_.init = false;
   EXPECT_THAT(refusal(options_), HasSubstr("voldctl brick init"));
   options_.init = true;

@@ -112,7 +112,7 @@ TEST(VolumeMap_Json, Format2_UnknownFeatureOrBadTask_Refused) {
   VolumeMap map = sample_with_task();
   json document = json::parse(map.to_json());
   document["requires"].push_back("snapshots");
-  EXPECT_NE(error_of(document.dump()).find("\"snapshots\", which this program does not know. Update"),
+  EXPECT_NE(error_of(document.dump()).find("\"snapshots\", which this release does not support. Update"),
             std::string::npos);
   map.task->base_epoch = 2;
   EXPECT_NE(error_of(map.to_json()).find("base_epoch"), std::string::npos);
@@ -216,7 +216,7 @@ TEST(VolumeMap_Validation, EachFlaw_SentenceNamesIt) {
       {[](VolumeMap& m) {
          m.layouts[0] = Layout(1, HashRule{1}, {{4, {}, 1}});
        },
-       "of no brick"},
+       "does not refer to a brick"},
       {[](VolumeMap& m) {
          m.layouts[0] = Layout(1, HashRule{1}, {{1, {}, 1}, {1, {}, 1}});
        },

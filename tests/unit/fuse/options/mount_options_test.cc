@@ -86,13 +86,13 @@ TEST(MountOptions, Unknown_IsRefusedWithTheNearest) {
 }
 
 TEST(MountOptions, WrongValues_AreRefused) {
-  EXPECT_THAT(refused("attribute-timeout=-1"), HasSubstr("wants seconds"));
-  EXPECT_THAT(refused("connections=0"), HasSubstr("wants a number"));
+  EXPECT_THAT(refused("attribute-timeout=-1"), HasSubstr("must be a number of seconds"));
+  EXPECT_THAT(refused("connections=0"), HasSubstr("must be a number from"));
   EXPECT_THAT(refused("on-brick-down=maybe"), HasSubstr("wait or error"));
-  EXPECT_THAT(refused("passthrough=perhaps"), HasSubstr("wants on or off"));
-  EXPECT_THAT(refused("transport=rdma"), HasSubstr("wants auto or tcp"));
-  EXPECT_THAT(refused("ro=1"), HasSubstr("takes no value"));
-  EXPECT_THAT(refused("log-file"), HasSubstr("wants a value"));
+  EXPECT_THAT(refused("passthrough=perhaps"), HasSubstr("must be on or off"));
+  EXPECT_THAT(refused("transport=rdma"), HasSubstr("must be auto or tcp"));
+  EXPECT_THAT(refused("ro=1"), HasSubstr("does not take a value"));
+  EXPECT_THAT(refused("log-file"), HasSubstr("requires a value"));
 }
 
 TEST(MountOptions, DoubleQuotes_KeepCommasInAValue) {
@@ -104,8 +104,8 @@ TEST(MountOptions, DoubleQuotes_KeepCommasInAValue) {
   EXPECT_EQ(options.contexts, R"(context="system_u:object_r:tmp_t:s0:c1,c2",rootcontext="u:r:t:s0")");
   EXPECT_EQ(options.log_file, "/a,b=c");
   EXPECT_EQ(options.mount_flags, static_cast<unsigned long>(MS_NOEXEC));
-  EXPECT_THAT(refused(R"(log-file="/a,ro)"), HasSubstr("not closed"));
-  EXPECT_THAT(refused(R"(context=a","b)"), HasSubstr("wants a security context"));
+  EXPECT_THAT(refused(R"(log-file="/a,ro)"), HasSubstr("missing closing double quote"));
+  EXPECT_THAT(refused(R"(context=a","b)"), HasSubstr("must be a security context"));
   EXPECT_EQ(without_effect(R"(log-file="/a,b",secret="/s",enable-ino32)", "secret=/s"),
             R"(log-file="/a,b",enable-ino32)");
 }
@@ -170,7 +170,7 @@ TEST(MountOptions, OfGlusterfsThatAreHeeded_AreTaken) {
   EXPECT_EQ(options.mount_flags, static_cast<unsigned long>(MS_NOATIME | MS_NODEV));
   EXPECT_THAT(refused("oom-score-adj=1001"), HasSubstr("-1000 to 1000"));
   EXPECT_THAT(refused("fuse-mountopts=nonsense"), HasSubstr("unknown mount option"));
-  EXPECT_THAT(refused("fuse-mountopts=fuse-mountopts=ro"), HasSubstr("cannot hold itself"));
+  EXPECT_THAT(refused("fuse-mountopts=fuse-mountopts=ro"), HasSubstr("cannot be nested"));
 }
 
 TEST(MountOptions, SeveralFlags_AddUp) {

@@ -15,7 +15,7 @@ TEST(KernelVersionTest, Release_OlderOrUnreadable_IsRefusedByName) {
                                     "7-1", "v6.1", "-6.1", "99999999999.1"}) {
     const auto checked = check_kernel_release(release);
     ASSERT_FALSE(checked) << release;
-    EXPECT_THAT(checked.error(), testing::HasSubstr("Linux 6.1 or later, and this kernel is \"" + release + '"'));
+    EXPECT_THAT(checked.error(), testing::HasSubstr("Linux 6.1 or later, but this kernel is \"" + release + '"'));
   }
 }
 

@@ -64,11 +64,11 @@ TEST_F(CommandHandlerTest, VolumeSet_OnlyANewKey_RaisesTheFormat) {
   EXPECT_EQ(set("auth.allow", "no address").at("ok"), false);
   EXPECT_EQ(node_->state()->commands_format, 0U);
   const std::string notes = set("server.ssl", "on").at("notes").dump();
-  EXPECT_NE(notes.find("locks out programs that cannot encrypt"), std::string::npos);
-  EXPECT_EQ(notes.find("older"), std::string::npos) << "this cluster has no older program";
+  EXPECT_NE(notes.find("that do not support TLS cannot connect"), std::string::npos);
+  EXPECT_EQ(notes.find("can no longer"), std::string::npos) << "this cluster has no older program";
   EXPECT_EQ(node_->state()->commands_format, kFormatOfAccess);
   EXPECT_EQ(post(new_command("volume-reset", {{"volume", "vol"}, {"keys", {"all"}}})).at("notes"),
-            Json::array({"This lifts the access rule transport.encryption required."}));
+            Json::array({"This removes the access rule transport.encryption required."}));
   EXPECT_EQ(post(new_command("options-set")).at("error"), "There is no command \"options-set\".");
 }
 
@@ -90,7 +90,8 @@ TEST_F(CommandHandlerTest, Tasks_OfAStoppedVolume_AreRefusedWithASentence) {
     EXPECT_NE(error_of(op, {"node:/brick"}).find("not started"), std::string::npos) << op;
   EXPECT_NE(error_of("remove-brick-force", {"node:/brick"}).find("last brick"), std::string::npos);
   EXPECT_NE(error_of("remove-brick-start", {"node:/other"}).find("has no brick"), std::string::npos);
-  EXPECT_NE(error_of("replace-brick-force", Json::array()).find("replaced by one"), std::string::npos);
+  EXPECT_NE(error_of("replace-brick-force", Json::array()).find("exactly one old brick and one new brick"),
+            std::string::npos);
   EXPECT_FALSE(node_->state()->volume("vol")->map.task);
 }
 

@@ -59,35 +59,36 @@ TEST_F(ReplicaSetTest, DeposedOrLonelyPrimary_IsNotTrusted) {
   EXPECT_FALSE(status().can_spare(id(1)));
   said(2) = "nonsense";
   EXPECT_FALSE(status().has_current_primary());
-  EXPECT_THAT(findings(), HasSubstr("does not serve"));
+  EXPECT_THAT(findings(), HasSubstr("is down, so its files are unavailable"));
 }
 
 TEST_F(ReplicaSetTest, PrimaryThatDoesNotServe_SaysWhatItWaitsFor) {
   said(1)["serves"] = false;
-  EXPECT_THAT(findings(), HasSubstr("waits for its primary to finish starting"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for its primary to finish starting"));
   for (Json& peer : said(1)["peers"]) peer["state"] = "away";
-  EXPECT_THAT(findings(), HasSubstr("waits for a:/x or c:/x, because it needs 2 copies in sync"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for a:/x or c:/x, because it requires 2 copies in sync"));
   said(1)["peers"][1]["reachable"] = false;
-  EXPECT_THAT(findings(), HasSubstr("waits for a connection from its primary to c:/x"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for a connection from its primary to c:/x"));
   said(1)["peers"][0].update({{"state", "healing"}, {"items_pending", 7}});
-  EXPECT_THAT(findings(), HasSubstr("waits for the heal of a:/x, with about 7 items left"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for the heal of a:/x, which has about 7 items left"));
   said(1)["peers"][0]["heal"]["error"] = "No space.";
-  EXPECT_THAT(findings(), HasSubstr("waits for the heal of a:/x, which fails: No space."));
+  EXPECT_THAT(findings(), HasSubstr("waiting for the heal of a:/x, which is failing: No space."));
 }
 
 TEST_F(ReplicaSetTest, SetWithoutAPrimary_SaysWhatItWaitsFor) {
   live_.erase(id(1).uuid());
-  EXPECT_THAT(findings(), HasSubstr("waits for the election"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for the election"));
   said(0)["condition"] = said(2)["condition"] = "lost-cache";
-  EXPECT_THAT(findings(), HasSubstr("waits for b:/x, which may have changes"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for b:/x, which may have changes"));
   said(0)["rolled_back"] = true;
-  EXPECT_THAT(findings(), HasSubstr("waits for b:/x, because a replica that was rolled back"));
+  EXPECT_THAT(findings(), HasSubstr("waiting for b:/x, because a replica that was rolled back"));
   said(2)["view"].update({{"number", 1}, {"in_sync", Json::array({id(1).uuid()})}});
-  EXPECT_THAT(findings(), HasSubstr("the newest files, which were on b:/x."));
+  EXPECT_THAT(findings(), HasSubstr("the newest data, which was on b:/x."));
   live_.erase(id(0).uuid());
-  EXPECT_THAT(findings(), HasSubstr("needs 2 of its 3 replicas, and lacks a:/x, b:/x."));
+  EXPECT_THAT(findings(),
+              HasSubstr("requires 2 of its 3 replicas. These replicas are offline or have a faulty disk: a:/x, b:/x."));
   live_.clear();
-  EXPECT_THAT(findings(), HasSubstr("lacks a:/x, b:/x, c:/x."));
+  EXPECT_THAT(findings(), HasSubstr("offline or have a faulty disk: a:/x, b:/x, c:/x."));
 }
 
 TEST_F(ReplicaSetTest, OlderBricksAndMounts_AreNamed_AndUnknownOnesAreNot) {
@@ -98,7 +99,7 @@ TEST_F(ReplicaSetTest, OlderBricksAndMounts_AreNamed_AndUnknownOnesAreNot) {
   EXPECT_EQ(findings(examine_releases), "[]");
   EXPECT_FALSE(has_older_programs(live_));
   clients[0]["version"] = "";
-  EXPECT_THAT(findings(examine_releases), HasSubstr(", on 192.0.2.1."));
+  EXPECT_THAT(findings(examine_releases), HasSubstr("They are on 192.0.2.1."));
   EXPECT_TRUE(has_older_programs(live_));
   live_[id(2).uuid()].erase("version");
   EXPECT_THAT(findings(examine_releases), HasSubstr(": c:/x."));
@@ -151,9 +152,9 @@ TEST_F(ReplicaSetTest, BrokenLinkBetweenSecondaries_IsOneError_AndThePrimaryIsNe
 
 TEST_F(ReplicaSetTest, DiskThatReadsSlowly_IsAWarning) {
   said(2)["reads_slowly"] = true;
-  EXPECT_THAT(
-      findings(examine_delays),
-      testing::AllOf(HasSubstr("c:/x of volume vol has a disk that has become slow to read."), HasSubstr("warning")));
+  EXPECT_THAT(findings(examine_delays),
+              testing::AllOf(HasSubstr("c:/x of volume vol has a disk on which reads have become slow."),
+                             HasSubstr("warning")));
 }
 
 TEST_F(ReplicaSetTest, ReplicaThatOnlyItsPrimaryReaches_IsStillNeeded) {
@@ -208,14 +209,14 @@ TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
   EXPECT_THAT(verdict({{"inode_size", 512}}, true), HasSubstr("inodes of 512"));
   EXPECT_THAT(verdict({{"block_size", 1024}}, true), HasSubstr("blocks of 1024"));
   EXPECT_EQ(verdict({{"bigtime", true}}, false), "ok");
-  EXPECT_THAT(verdict({{"bigtime", false}}, false), HasSubstr("without bigtime"));
+  EXPECT_THAT(verdict({{"bigtime", false}}, false), HasSubstr("without the bigtime feature"));
   EXPECT_EQ(verdict({{"bigtime", false}}, true), "ok");
-  EXPECT_THAT(verdict({{"file_system", "xfs"}}, true), HasSubstr("equal file systems"));
+  EXPECT_THAT(verdict({{"file_system", "xfs"}}, true), HasSubstr("same file system type"));
   EXPECT_THAT(verdict({{"file_system", "other"}}, true), HasSubstr("ext4, xfs or btrfs"));
   EXPECT_THAT(verdict({{"acls", false}}, true), HasSubstr("acltype=posix"));
   EXPECT_EQ(verdict({{"acls", false}}, false, true), "ok");
   EXPECT_EQ(verdict({{"file_system", "other"}}, false, true), "ok");
-  EXPECT_THAT(verdict({{"holds_files", true}}, true), HasSubstr("both hold files"));
+  EXPECT_THAT(verdict({{"holds_files", true}}, true), HasSubstr("both contain files"));
   EXPECT_THAT(verdict({{"holds_files", true}}, true, true), HasSubstr("not empty"));
   EXPECT_THAT(verdict({{"disk", "a"}}, false), HasSubstr("same disk"));
   brick_.replicas[2].host = "b";

@@ -18,7 +18,7 @@ TEST(BrickRoomTest, Room_IsWhatIsFreeAboveMinFree_OnceForEachDisk) {
   EXPECT_TRUE(check_room_to_leave({leaving, staying}, 5));
   const auto refused = check_room_to_leave({leaving, staying, staying}, 10);
   ASSERT_FALSE(refused);
-  EXPECT_THAT(refused.error(), testing::HasSubstr("45 MiB must move, and the other bricks have 40 MiB"));
+  EXPECT_THAT(refused.error(), testing::HasSubstr("45 MiB must be moved, but the other bricks have only 40 MiB"));
   EXPECT_TRUE(check_room_to_leave({leaving, {"a", false, 100 * kRoomMiB, 2 * kRoomMiB, 0}}, 1)) << "the same disk";
 }
 

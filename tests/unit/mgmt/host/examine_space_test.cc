@@ -32,7 +32,7 @@ TEST_F(ExamineSpace, DefaultMinFree_WarnsBelowFivePercent_AndIsAnErrorAtOne) {
   EXPECT_THAT(said(1'000, 10'000), testing::ContainsRegex("^error: .*it is full.*fail with ENOSPC\\. ->"));
   EXPECT_THAT(said(1'000, 10'000), testing::Not(testing::HasSubstr("volume set")));
   brick_.is_replica = false;
-  EXPECT_THAT(said(1'000, 10'000), testing::HasSubstr("when the rest is used up"));
+  EXPECT_THAT(said(1'000, 10'000), testing::HasSubstr("once the remaining space is used up"));
 }
 
 TEST_F(ExamineSpace, HigherMinFree_MovesTheLimitsOfBlocksAndInodes) {

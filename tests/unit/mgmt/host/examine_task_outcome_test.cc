@@ -40,7 +40,7 @@ TEST_F(ExamineTaskOutcome, FailedFiles_AreNamed_FromTheCompletionUntilTheTaskIsE
 
 TEST_F(ExamineTaskOutcome, StoppedTask_IsToBeStartedInTheSameWay) {
   map_.task->running = false;
-  EXPECT_THAT(said(), testing::HasSubstr("To spread them: voldctl volume rebalance vol start force."));
+  EXPECT_THAT(said(), testing::HasSubstr("To spread them evenly: voldctl volume rebalance vol start force."));
   map_.task->kind = dht::TaskKind::kFixLayout;
   EXPECT_THAT(said(), testing::HasSubstr("To finish it: voldctl volume rebalance vol fix-layout start"));
   map_.started = false;

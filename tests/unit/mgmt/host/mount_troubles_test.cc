@@ -24,8 +24,8 @@ TEST_F(MountTroublesTest, Report_IsAnErrorThatNamesHostAndSymptoms) {
   EXPECT_EQ(findings[0].at("severity"), "error");
   EXPECT_EQ(
       findings[0].at("what"),
-      "The mount of volume vol at /mnt on web\\x0a1 (192.0.2.7) has left a call unanswered for 12 s, and has just "
-      "failed 3 calls (write: Input/output error).");
+      "The mount of volume vol at /mnt on web\\x0a1 (192.0.2.7) has a system call that has been hanging for 12 s, "
+      "and has recently returned an error for 3 system calls (write: Input/output error).");
 }
 
 TEST_F(MountTroublesTest, Report_WithoutSymptomsOrRepeated_AddsNoFinding) {
@@ -38,7 +38,7 @@ TEST_F(MountTroublesTest, ManyMounts_AreSummarized) {
   for (size_t i = 0; i < reports.size(); ++i) reports[i].client = std::to_string(i);
   const Json findings = findings_for(reports);
   ASSERT_EQ(findings.size(), 5U);
-  EXPECT_EQ(findings.back().at("what"), "Calls hang or fail on 96 more mounts of volume vol.");
+  EXPECT_EQ(findings.back().at("what"), "System calls hang or fail on 96 more mounts of volume vol.");
 }
 
 }  // namespace

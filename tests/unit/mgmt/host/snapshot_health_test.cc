@@ -59,7 +59,7 @@ TEST_F(SnapshotHealthTest, Sound_HasTheHomesListAndTheRoomOfAll) {
 TEST_F(SnapshotHealthTest, Missed_ShowsAlsoIfTheHomeHasRestartedOrIsDown) {
   now_ += 7'200;
   report(1)["scheduled_since"] = now_;
-  expect_finding("missed a snapshot of its schedule 2x1h", "The log of brick n:/1");
+  expect_finding("missed a scheduled snapshot (schedule: 2x1h)", "the log of brick n:/1");
   live(1) = {{"online", false}};
   EXPECT_EQ(health()["missed"], true);
   report(0)["scheduled_since"] = now_;
@@ -68,7 +68,8 @@ TEST_F(SnapshotHealthTest, Missed_ShowsAlsoIfTheHomeHasRestartedOrIsDown) {
 
 TEST_F(SnapshotHealthTest, Broken_OnOneBrick_IsBrokenWithAllBefore) {
   report(0)["list"][1]["broken"] = true;
-  expect_finding("Snapshot new of volume vol is broken, like the 1 before it.", "snapshot delete vol@new");
+  expect_finding("Snapshot new of volume vol is broken, and so is every older snapshot (1 more).",
+                 "snapshot delete vol@new");
   EXPECT_EQ(health()["age_s"], nullptr);
 }
 
@@ -76,21 +77,21 @@ TEST_F(SnapshotHealthTest, Incomplete_IsNamedOnceAfterTwoMinutes) {
   for (const size_t index : {0, 1}) report(index).update({{"incomplete", 3}, {"incomplete_since", now_ - 119}});
   EXPECT_EQ(findings(), Json::array());
   ++now_;
-  expect_finding("begun 2 minutes ago", "aborted");
+  expect_finding("started 2 minutes ago", "aborted");
 }
 
 TEST_F(SnapshotHealthTest, BricksError_IsPassedOn) {
   report(0)["error"] = "No list";
-  expect_finding("n:/0 of volume vol has trouble with its snapshots: No list.", "dmesg");
+  expect_finding("n:/0 of volume vol has a problem with its snapshots: No list.", "dmesg");
 }
 
 TEST_F(SnapshotHealthTest, FillingDisk_IsNamedIfSnapshotsMatter) {
   live(0)["free_bytes"] = 249;
-  expect_finding("hold 10 % of the space of brick n:/0, and 24 % is free", "delete the oldest");
+  expect_finding("use 10 % of the space of brick n:/0, and only 24 % is free", "delete the oldest");
   report(0)["bytes"] = 49;
   EXPECT_EQ(findings(), Json::array());
   live(0).update({{"total_inodes", 100}, {"free_inodes", 2}});
-  expect_finding("hold 3 % of the inodes", "delete the oldest");
+  expect_finding("use 3 % of the inodes", "delete the oldest");
 }
 
 }  // namespace

@@ -89,7 +89,7 @@ TEST_F(SupervisorTest, Fork_BrickKeepsDying_IsStartedLessAndLessOften) {
     for (;;) {
       const int64_t before = boottime_ms();
       const auto up = supervisor.keep_up(brick_, std::nullopt, top_, "");
-      EXPECT_TRUE(up || up.error().find("ended with status 7") != std::string::npos) << up.error();
+      EXPECT_TRUE(up || up.error().find("exited with status 7") != std::string::npos) << up.error();
       if (up.has_value() == started || std::chrono::steady_clock::now() > deadline) return before;
       std::this_thread::sleep_for(1ms);
     }

@@ -39,14 +39,14 @@ TEST_F(TaskStatusTest, Complete_NeedsEveryBrickUpCleanAndDoneWithThisTask) {
   EXPECT_EQ(status().to_json().at("files"), 6);
   EXPECT_EQ(status().to_json().at("bricks").size(), 2U);
   live(0)["unclean"] = true;
-  expect_left("n:/1 is still being scrubbed");
+  expect_left("n:/1 is still running the name check (scrub)");
   live(0)["unclean"] = false;
   live(0)["mover"]["task"] = Id::random().uuid();
-  expect_left("n:/1 has not begun");
+  expect_left("n:/1 has not started");
   live(0).erase("mover");
-  expect_left("n:/1 has not begun");
+  expect_left("n:/1 has not started");
   live(0) = nullptr;
-  expect_left("n:/1 does not answer");
+  expect_left("n:/1 is offline or does not respond");
 }
 
 TEST_F(TaskStatusTest, WhatIsLeft_NamesTheFiles_WithoutControlCharacters) {
@@ -66,7 +66,7 @@ TEST_F(TaskStatusTest, MalformedReport_CountsAsNotDone) {
     EXPECT_EQ(status().to_json().at("bytes"), 0);
   }
   live(0)["mover"] = 7;
-  expect_left("has not begun");
+  expect_left("has not started");
 }
 
 TEST_F(TaskStatusTest, EndedTask_IsAsManagementKnowsIt) {

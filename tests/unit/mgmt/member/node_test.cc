@@ -101,7 +101,7 @@ TEST_F(NodeTest, VolumesComeBackFromBricks_OneCannot_NoneDoes) {
   make_volume("b");
   const auto refused = node_->restore_backup(backup, "", Id::random().uuid());
   ASSERT_TRUE(refused) << refused.error();
-  EXPECT_NE(refused->value("error", "").find("another volume b"), std::string::npos) << *refused;
+  EXPECT_NE(refused->value("error", "").find("different volume is already named b"), std::string::npos) << *refused;
   EXPECT_FALSE(node_->state()->volume("a"));
   ASSERT_TRUE(node_->commit(new_command("volume-rename", {{"volume", "b"}, {"to", "c"}})).value("ok", false));
   const uint64_t before = node_->state()->version;
@@ -124,7 +124,7 @@ TEST_F(NodeTest, VolumesComeBackFromBricks_APeerMayBeOlder_TheyDoOneByOne) {
   ASSERT_TRUE(node_->commit(new_command("peer-add", {{"peer", peer_to_json(peer)}})).value("ok", false));
   const auto refused = node_->restore_backup(backup, "", Id::random().uuid());
   ASSERT_FALSE(refused) << *refused;
-  EXPECT_NE(refused.error().find("Update it on silent first"), std::string::npos) << refused.error();
+  EXPECT_NE(refused.error().find("peer silent does not respond, or runs a release that cannot restore several volumes"), std::string::npos) << refused.error();
   backup["state"]["volumes"].erase("b");
   std::promise<Json> told;
   node_->on_event([&](const std::string& type, const Json& data, bool) {
@@ -186,7 +186,7 @@ TEST_F(NodeTest, StateIsLostAndOthersKnowIt_BackupFromBricksIsRefused) {
   ASSERT_TRUE(node_);
   const auto refused = node_->restore_backup(backup, "", Id::random().uuid());
   ASSERT_FALSE(refused) << *refused;
-  EXPECT_NE(refused.error().find("Other nodes know the cluster's state"), std::string::npos) << refused.error();
+  EXPECT_NE(refused.error().find("Other servers still have the cluster state"), std::string::npos) << refused.error();
   server->reset();
   const auto restored = node_->restore_backup(backup, "", Id::random().uuid());
   EXPECT_TRUE(restored && restored->value("ok", false)) << (restored ? restored->dump() : restored.error());

@@ -96,8 +96,8 @@ TEST_F(HttpsWebhook, CertificateOfTheHost_GetsThePost) {
 
 TEST_F(HttpsWebhook, CertificateOfAnotherHost_GetsNoPassword) {
   ASSERT_NO_FATAL_FAILURE(use_certificate("monitor", "DNS:monitor.example,IP:192.0.2.1"));
-  EXPECT_EQ(post("127.0.0.1"), "its certificate is not for 127.0.0.1");
-  EXPECT_EQ(post("localhost"), "its certificate is not for localhost");
+  EXPECT_EQ(post("127.0.0.1"), "its certificate is not valid for 127.0.0.1");
+  EXPECT_EQ(post("localhost"), "its certificate is not valid for localhost");
 }
 
 TEST_F(HttpsWebhook, CertificateOfAnUnknownAuthority_GetsNoPassword) {
@@ -108,7 +108,7 @@ TEST_F(HttpsWebhook, CertificateOfAnUnknownAuthority_GetsNoPassword) {
 
 TEST_F(HttpsWebhook, Redirection_IsAFailureThatSaysSo) {
   ASSERT_NO_FATAL_FAILURE(use_certificate("localhost", "DNS:localhost"));
-  EXPECT_THAT(post("localhost", "308 Permanent Redirect"), testing::EndsWith("redirections are not followed"));
+  EXPECT_THAT(post("localhost", "308 Permanent Redirect"), testing::EndsWith("redirects are not followed"));
 }
 // NOLINTEND(concurrency-mt-unsafe)
 

@@ -91,7 +91,7 @@ TEST_F(TlsHttp, Node_OfTheSameSecret_IsKnownAsOne) {
 TEST_F(TlsHttp, Node_OfAnotherSecret_IsRefusedByBothEnds) {
   const auto reply = call(tls_of('x'));
   ASSERT_FALSE(reply);
-  EXPECT_NE(reply.error().find("does not know the cluster's secret"), std::string::npos) << reply.error();
+  EXPECT_NE(reply.error().find("does not have the cluster's secret"), std::string::npos) << reply.error();
   // One that does not care whom it talks to: its certificate is looked at all the same.
   const unique_fd fd = connect_to(kHere, port_);
   const OpenSslPtr<SSL_CTX> context(::SSL_CTX_new(::TLS_method()));
@@ -116,7 +116,7 @@ TEST_F(TlsHttp, Node_OfAnotherAddress_IsNotTheOneAsked) {
   }
   const auto reply = call(tls_of('s'));
   ASSERT_FALSE(reply);
-  EXPECT_NE(reply.error().find("the node of another address"), std::string::npos) << reply.error();
+  EXPECT_NE(reply.error().find("a certificate for a different address"), std::string::npos) << reply.error();
   EXPECT_EQ(handled_, 0);
 }
 
@@ -216,7 +216,7 @@ TEST_F(TlsHttp, Plain_IsToldSo) {
   char buffer[1024];
   for (ssize_t n; (n = ::recv(fd.get(), buffer, sizeof buffer, 0)) > 0;) answer.append(buffer, static_cast<size_t>(n));
   EXPECT_TRUE(answer.starts_with("HTTP/1.1 400 ")) << answer;
-  EXPECT_NE(answer.find("speaks TLS alone"), std::string::npos) << answer;
+  EXPECT_NE(answer.find("This port requires TLS"), std::string::npos) << answer;
   EXPECT_EQ(handled_, 0);
 }
 
@@ -233,7 +233,7 @@ TEST_F(TlsHttp, Call_OfWhoSpeaksNoTls_SaysSo) {
   const auto reply = call(tls_of('s'), port_of(listener));
   plain.join();
   ASSERT_FALSE(reply);
-  EXPECT_NE(reply.error().find("speaks no TLS"), std::string::npos) << reply.error();
+  EXPECT_NE(reply.error().find("The TLS handshake with"), std::string::npos) << reply.error();
 }
 
 TEST_F(TlsHttp, NewSecret_HoldsFromTheNextConnectionOn) {

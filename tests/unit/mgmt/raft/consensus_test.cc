@@ -233,7 +233,7 @@ TEST_F(ConsensusFaultTest, TermCannotBeWritten_LogClosesItselfAndSaysWhy) {
   }
   nodes_[0].log.reset();  // the others choose another leader, in another term
   EXPECT_TRUE(eventually([&] { return !nodes_[2].log->status().trouble.empty(); }));
-  EXPECT_NE(nodes_[2].log->status().trouble.find("The disk of " + log(2)), std::string::npos)
+  EXPECT_NE(nodes_[2].log->status().trouble.find("Cannot write to " + log(2)), std::string::npos)
       << nodes_[2].log->status().trouble;
   EXPECT_EQ(nodes_[2].log->status().leader, 0u);
   EXPECT_EQ(propose(2, "x"), Outcome::kNotLeading);
@@ -330,7 +330,7 @@ TEST_F(ConsensusFaultTest, Start_DamagedSnapshot_IsForgottenAndNamed) {
   }
   const LogFailure failure = start(0, options(0, false));
   EXPECT_TRUE(failure.forgotten);
-  EXPECT_NE(failure.sentence.find("The snapshot in " + log(0)), std::string::npos) << failure.sentence;
+  EXPECT_NE(failure.sentence.find("The snapshot of the cluster state in " + log(0)), std::string::npos) << failure.sentence;
 }
 
 TEST_F(ConsensusFaultTest, Join_WrongSecret_NeverGetsTheLog) {

@@ -36,7 +36,8 @@ TEST_F(AccessCommandsTest, NewEntry_NeverMeetsAnOlderNode) {
   const Json options = {{"options", {{"features.read-only", "on"}}}};
   const Json set = planned("options-set", options), rotate = rotation('b', 10, 20);
   expect_ok(state_.apply(command("peer-add", {{"peer", peer(1)}})));
-  for (const Json& overtaken : {set, rotate}) expect_refused(state_.apply(overtaken), "joined meanwhile");
+  for (const Json& overtaken : {set, rotate})
+    expect_refused(state_.apply(overtaken), "joined the cluster in the meantime");
   expect_ok(state_.apply(planned("options-set", options)));
   expect_refused(state_.apply(command("peer-add", {{"peer", peer(2)}, {"commands_format", kFormatOfGrowth}})), "older");
 }

@@ -18,8 +18,8 @@ TEST_F(ClusterStateTest, NewVoterNumber_AnotherWasFaster_ThatOneStays) {
   };
   expect_ok(takeover("127.0.0.8", 201));
   EXPECT_TRUE(takeover("127.0.0.8", 202).value("already", false));
-  expect_refused(takeover("127.0.0.9", 203), "the machine at 127.0.0.8");
-  expect_refused(renew(101), "meanwhile");
+  expect_refused(takeover("127.0.0.9", 203), "the server at 127.0.0.8");
+  expect_refused(renew(101), "in the meantime");
   EXPECT_EQ(state_.retired, std::set<uint64_t>{101});
   expect_ok(renew(201));
   EXPECT_EQ(state_.peer(id_of(1'000'001))->voter, 204u);
@@ -30,7 +30,7 @@ TEST_F(ClusterStateTest, PeerSetAddress_ReaddressesItsBricks) {
   expect_ok(state_.apply(create("vol", 0, "/data/b1", 1)));
   expect_refused(
       state_.apply(command("peer-set-address", {{"peer", id_of(1'000'000).uuid()}, {"address", "somewhere"}})),
-      "not an address literal");
+      "not an IP address");
   expect_ok(state_.apply(command("peer-set-address", {{"peer", id_of(1'000'000).uuid()}, {"address", "127.0.0.9"}})));
   EXPECT_EQ(state_.volume("vol")->map.bricks[0].host, "127.0.0.9");
   EXPECT_EQ(state_.volume("vol")->map.version, 2u);
@@ -89,7 +89,7 @@ TEST_F(ClusterStateTest, ClusterReplace_AtTheBeginningOfALogAlone_LeavesALogThat
   const Json begin =
       command("cluster-replace", {{"state", earlier}, {"incarnation", id_of(502).uuid()}, {"blank", true}});
   const dht::VolumeMap before = state_.volume("vol")->map;
-  expect_refused(state_.apply(begin), "not a new one");
+  expect_refused(state_.apply(begin), "already contains a cluster");
   EXPECT_EQ(state_.volume("vol")->map.to_json(), before.to_json());
   ClusterState fresh;
   expect_ok(fresh.apply(begin));
@@ -128,10 +128,10 @@ TEST_F(ClusterStateTest, ClusterReplace_AllVotersLost_StandbysVote) {
   }
   expect_ok(state_.apply(command("cluster-replace", {{"lost", lost}, {"incarnation", id_of(502).uuid()}})));
   EXPECT_EQ(state_.peer(id_of(1'000'000 + kVotersMax))->role, PeerRole::kVoter);
-  expect_refused(state_.apply(command("peer-set-role", {{"peer", lost[0]}, {"role", "voter"}})), "given up as lost");
+  expect_refused(state_.apply(command("peer-set-role", {{"peer", lost[0]}, {"role", "voter"}})), "declared lost");
   lost.push_back(peer(kVotersMax).at("id"));
   expect_refused(state_.apply(command("cluster-replace", {{"lost", lost}, {"incarnation", id_of(503).uuid()}})),
-                 "Nobody");
+                 "No voter would remain");
 }
 
 }  // namespace

@@ -41,9 +41,9 @@ TEST_F(ClusterStateTest, Refusals_OfWhatUsersDo_NameTheRemedy) {
       {command("volume-delete", {{"volume", "vol"}}), "voldctl volume stop vol"},
       {command("volume-reset", {{"volume", "vol"}, {"keys", {"none"}}}), "voldctl volume set help"},
       {create("vol", 0, "/data/b2", 3), "voldctl volume rename vol NEWNAME"},
-      {create("new", 0, "/data/b1", 3), "choose another directory"},
+      {create("new", 0, "/data/b1", 3), "Choose another directory"},
       {create("new", 1, "/data/b2", 3), "--brick_port_first"},
-      {create("new", 2, "/data/b1", 3), "name a directory of another peer"},
+      {create("new", 2, "/data/b1", 3), "Choose a directory on another peer"},
       {command("peer-set-role", {{"peer", id_of(9).uuid()}, {"role", "voter"}}), "voldctl pool list"},
       {command("peer-add", {{"peer", namesake}}), "voldctl peer rename node1 NEWNAME"},
       {command("peer-add", {{"peer", neighbour}}), "voldctl peer set-address node1 ADDRESS"},
@@ -130,9 +130,9 @@ TEST_F(ClusterStateTest, VolumeCreate_Conflicts_AreRefusedWithAReason) {
   expect_ok(state_.apply(create("vol", 0, "/data/b1", 1)));
   expect_refused(state_.apply(create("vol", 0, "/data/b2", 2)), "already exists");
   expect_refused(state_.apply(create("vol2", 0, "/data/b1", 3)), "already part of volume vol");
-  expect_refused(state_.apply(create("vol2", 0, "/data/b1/x", 4)), "lie in each other");
-  expect_refused(state_.apply(create("vol2", 0, "/data", 5)), "lie in each other");
-  expect_refused(state_.apply(create("-v", 0, "/data/b3", 6)), "not a valid name");
+  expect_refused(state_.apply(create("vol2", 0, "/data/b1/x", 4)), "are nested");
+  expect_refused(state_.apply(create("vol2", 0, "/data", 5)), "are nested");
+  expect_refused(state_.apply(create("-v", 0, "/data/b3", 6)), "not a valid volume name");
   expect_refused(state_.apply(create("v", 5, "/data/b3", 7)), "not in this cluster");
   expect_ok(state_.apply(create("vol2", 0, "/data/b10", 8)));
   EXPECT_EQ(state_.volume("vol")->map.bricks[0].port, 24200);
@@ -162,7 +162,7 @@ TEST_F(ClusterStateTest, VolumeDelete_StartedOrGone_SaysSo) {
   expect_refused(state_.apply(command("volume-delete", {{"volume", "vol"}})), "stop it before");
   expect_ok(state_.apply(command("volume-stop", {{"volume", "vol"}})));
   expect_refused(state_.apply(command("volume-delete", {{"volume", "vol"}, {"volume_id", id_of(9).uuid()}})),
-                 "another one");
+                 "belongs to a different volume");
   expect_ok(state_.apply(command("volume-delete", {{"volume", "vol"}})));
   expect_refused(state_.apply(command("volume-delete", {{"volume", "vol"}})), "does not exist");
 }
@@ -181,11 +181,11 @@ TEST_F(ClusterStateTest, VolumeReturn_ComesBackBesideOthersAsADescendant) {
   };
   EXPECT_TRUE(come_back().value("already", false));
   expect_ok(state_.apply(command("volume-rename", {{"volume", "vol"}, {"to", "renamed"}})));
-  expect_refused(come_back(), "is there, as renamed");
+  expect_refused(come_back(), "already exists under the name renamed");
   expect_ok(state_.apply(command("volume-stop", {{"volume", "renamed"}})));
   expect_ok(state_.apply(command("volume-delete", {{"volume", "renamed"}})));
   expect_ok(state_.apply(create("vol", 0, "/data/b3", 4)));
-  expect_refused(come_back(), "another volume vol");
+  expect_refused(come_back(), "different volume is already named vol");
   expect_ok(state_.apply(command("volume-delete", {{"volume", "vol"}})));
   expect_ok(state_.apply(create("later", 0, "/data/b1", 2)));
   expect_refused(come_back(), "already part of volume later");
@@ -218,7 +218,7 @@ TEST_F(ClusterStateTest, VolumeReturn_OneOfSeveralCannot_NoneDoes) {
   for (const char* name : {"vol1", "vol2"}) expect_ok(state_.apply(command("volume-delete", {{"volume", name}})));
   expect_ok(state_.apply(create("vol2", 0, "/data/other", 9)));
   const std::string before = state_.public_text();
-  expect_refused(come_back(), "another volume vol2");
+  expect_refused(come_back(), "different volume is already named vol2");
   EXPECT_EQ(state_.public_text(), before);
   expect_ok(state_.apply(command("volume-rename", {{"volume", "vol2"}, {"to", "other"}})));
   expect_ok(come_back());
@@ -269,8 +269,8 @@ TEST_F(ClusterStateTest, Change_StateCouldNotBeReadAgain_IsRefused) {
   both["bricks"].push_back({{"id", id_of(77).uuid()}, {"peer", neighbour.at("id")}, {"path", "/data/b2"}});
   expect_ok(state_.apply(both));
   const std::string before = state_.public_text();
-  expect_refused(state_.apply(command("volume-rename", {{"volume", "vol"}, {"to", "_vol"}})), "not a valid name");
-  expect_refused(state_.apply(create("_other", 0, "/data/b3", 2)), "not a valid name");
+  expect_refused(state_.apply(command("volume-rename", {{"volume", "vol"}, {"to", "_vol"}})), "not a valid volume name");
+  expect_refused(state_.apply(create("_other", 0, "/data/b3", 2)), "not a valid volume name");
   expect_refused(
       state_.apply(command("volume-set", {{"volume", "vol"}, {"options", {{"user.x", std::string("a\0b", 3)}}}})),
       "zero byte");
@@ -307,7 +307,7 @@ TEST_F(ClusterStateTest, FullMap_TakesNoMoreOptions_AndGoesOn) {
     large["id"] = id_of(++last_).uuid();
     return large;
   };
-  expect_refused(propose(with_bricks(kBricksPerVolumeMax)), "shorter paths");
+  expect_refused(propose(with_bricks(kBricksPerVolumeMax)), "shorter brick paths");
   size_t n = kBricksPerVolumeMax;
   while (n > 100 && !propose(with_bricks(n)).at("ok").get<bool>()) n -= 50;
   ASSERT_GT(n, 100u);

@@ -67,14 +67,14 @@ TEST_F(GrowthTest, AddBrick_BadInput_ChangesNothing) {
   expect_no_change(add({}), "No brick");
   expect_no_change(add({brick(1, "/b"), brick(0, "/a")}), "already part of volume vol");
   expect_no_change(add({brick(1, "/other")}), "already part of volume other");
-  expect_no_change(add({brick(0, "/a/below")}), "lie in each other");
-  expect_no_change(add({brick(1, "/b"), brick(1, "/b")}), "named twice");
+  expect_no_change(add({brick(0, "/a/below")}), "are nested");
+  expect_no_change(add({brick(1, "/b"), brick(1, "/b")}), "specified twice");
   expect_no_change(add({brick(5, "/b")}), "not in this cluster");
   expect_no_change(add({brick(1, "b")}), "absolute");
   expect_no_change(add(std::vector<Json>(kBricksPerVolumeMax, brick(1, "/b"))), "at most 1023 bricks");
   Json stale = add({brick(1, "/b")});
   stale["volume_id"] = id_of(10).uuid();
-  expect_no_change(stale, "another one now");
+  expect_no_change(stale, "belongs to a different volume");
 }
 
 TEST_F(GrowthTest, SetWeight_EachChange_AddsALayout) {
@@ -105,8 +105,8 @@ TEST_F(GrowthTest, Layouts_BeyondTheLimitsOfAMap_AreRefused) {
   };
   expect_ok(state_.apply(add({brick(1, "/b"), brick(1, "/c"), brick(1, "/d")})));
   fill_with(2'200);
-  expect_no_change(add({brick(1, "/e")}), "has no room");
-  expect_no_change(weigh(0, 1), "has no room");
+  expect_no_change(add({brick(1, "/e")}), "would become too large");
+  expect_no_change(weigh(0, 1), "would become too large");
   fill_with(kLayoutsPerVolumeMax);
   expect_no_change(weigh(0, 1), "4096 layouts");
 }
@@ -128,7 +128,7 @@ TEST_F(GrowthTest, Log_ReplayedOrRepeated_GivesTheSameState) {
 TEST_F(GrowthTest, OlderNode_JoinsBeforeTheCommit_TheCommandIsRefused) {
   const Json adding = add({brick(1, "/b")});
   expect_ok(state_.apply(command("peer-add", {{"peer", peer(2)}})));
-  expect_no_change(adding, "node2 has joined meanwhile");
+  expect_no_change(adding, "node2 joined the cluster in the meantime");
   EXPECT_FALSE(state_.to_json().contains("commands_format")) << "an older release computes the same state";
 }
 
@@ -136,10 +136,10 @@ TEST_F(GrowthTest, OlderNode_AfterGrowth_IsNeverAdmitted) {
   const Json backup = state_.to_json();
   expect_ok(state_.apply(add({brick(1, "/b")})));
   expect_ok(state_.apply(command("cluster-replace", {{"state", backup}})));  // the entry is still in the log
-  expect_no_change(command("peer-add", {{"peer", peer(2)}}), "older voldmgmt");
+  expect_no_change(command("peer-add", {{"peer", peer(2)}}), "runs an older release");
   Json successor = peer(1);
   successor["voter"] = 555;
-  expect_no_change(command("peer-takeover", {{"peer", successor}, {"commands_format", 2}}), "older voldmgmt");
+  expect_no_change(command("peer-takeover", {{"peer", successor}, {"commands_format", 2}}), "runs an older release");
   expect_ok(state_.apply(command("peer-add", {{"peer", peer(2)}, {"commands_format", kCommandsFormat}})));
 }
 
@@ -164,7 +164,7 @@ TEST_F(GrowthTest, OlderBackup_HasAnotherBrickOnTheAddedOnesPort_IsRefused) {
   expect_ok(state_.apply(add({brick(1, "/b")})));
   const auto kept = keep_growth(backup, map(), state_);
   ASSERT_FALSE(kept);
-  EXPECT_NE(kept.error().find("the port that volume other has"), std::string::npos) << kept.error();
+  EXPECT_NE(kept.error().find("whose port belongs to volume other"), std::string::npos) << kept.error();
 }
 
 TEST_F(GrowthTest, AddedWeight_IsScaledToTheWeightsThatAreThere) {

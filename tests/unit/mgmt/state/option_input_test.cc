@@ -93,14 +93,14 @@ TEST_F(OptionInputTest, BadInput_IsRefusedWithAWayOut) {
       {"performance.cache-size", std::string(5000, '1'), "at most"},
       {"log-level", "info", "brick.log-level or client.log-level"},
       {"group", "mine", "metadata-cache"},
-      {"cluster.min-free-disk", "10GB", "no size"},
+      {"cluster.min-free-disk", "10GB", "sizes are not supported"},
       {"storage.owner-uid", "4294967295", "4294967294"},
       {"auth.allow", "", "addresses"},
       {"auth.reject", "10.0.0.0/33", "auth.reject"}};
   for (const auto& [key, value, words] : cases) EXPECT_THAT(set(key, value), testing::HasSubstr(words));
   for (const OptionValues& both : {OptionValues{{"client.ssl", "off"}, {"server.ssl", "on"}},
                                    OptionValues{{"brick.min-free", "2"}, {"cluster.min-free-disk", "3%"}}})
-    EXPECT_THAT(set(both), testing::HasSubstr("contradicts"));
+    EXPECT_THAT(set(both), testing::HasSubstr("conflicts with"));
   EXPECT_THAT(stored_, testing::IsEmpty());
 }
 

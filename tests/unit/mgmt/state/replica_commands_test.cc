@@ -103,7 +103,8 @@ TEST_F(ReplicaCommandsTest, Create_SpreadsPrimaries_AndAddBrickGoesOn) {
   start(3, 0, {"0/a", "1/a", "2/a", "0/b", "1/b", "2/b"});
   expect_refused(give("add-brick", {{"bricks", places({"0/c"})}}), "multiple of 3");
   expect_refused(give("add-brick", {{"bricks", places({"0/c", "1/c", "2/a"})}}), "already part");
-  expect_refused(give("add-brick", {{"replica", 1}, {"bricks", places({"0/c", "1/c", "2/c"})}}), "replica 3 by now");
+  expect_refused(give("add-brick", {{"replica", 1}, {"bricks", places({"0/c", "1/c", "2/c"})}}),
+                 "changed to replica 3 in the meantime");
   expect_ok(give("add-brick", {{"bricks", places({"0/c", "1/c", "2/c"})}}));
   EXPECT_EQ(sets(), "[0/a* 1/a 2/a][1/b* 0/b 2/b][2/c* 0/c 1/c]");
   EXPECT_EQ(volume().map.newest_layout().targets().size(), 3U);
@@ -125,14 +126,15 @@ TEST_F(ReplicaCommandsTest, OlderNodes_AreLockedOutOnlyByReplicas) {
   EXPECT_EQ(sets(), "[0/a][1/a]");
   EXPECT_EQ(state_.commands_format, 0U);
   const Json bricks = places({"2/a", "3/a"});
-  expect_refused(give("add-replicas", {{"replica", 2}, {"bricks", bricks}, {"voters", {100}}}), "joined meanwhile");
+  expect_refused(give("add-replicas", {{"replica", 2}, {"bricks", bricks}, {"voters", {100}}}),
+                 "joined the cluster in the meantime");
   expect_ok(give("add-replicas", {{"replica", 2}, {"bricks", bricks}}));
   expect_refused(state_.apply(command("peer-add", {{"peer", peer(4)}, {"commands_format", kFormatOfAccess}})), "older");
 }
 
 TEST_F(ReplicaCommandsTest, PlainBricks_FoundTheirSetsOnce) {
   start(1, 0, {"0/a", "0/b"});
-  expect_refused(give("add-replicas", {{"replica", 3}, {"bricks", places({"1/a", "1/b"})}}), "Name 4 bricks");
+  expect_refused(give("add-replicas", {{"replica", 3}, {"bricks", places({"1/a", "1/b"})}}), "new bricks must be 4,");
   expect_ok(give("add-replicas", {{"replica", 2}, {"bricks", places({"1/a", "1/b"})}}));
   EXPECT_EQ(volume().converting, volume().ready);
   const Id founder = volume().map.bricks[0].id;
@@ -214,7 +216,7 @@ TEST_F(KeptPortTest, Reset_OvertakenBetweenItsEntries_IsRefused) {
   const std::vector<Json> overtaken = keeping_port(replacement(), kPort);
   expect_ok(state_.apply(overtaken.front()));
   for (const Json& entry : keeping_port(replacement({kPort - 1}), kPort)) expect_ok(state_.apply(entry));
-  expect_refused(state_.apply(overtaken.back()), "changed meanwhile");
+  expect_refused(state_.apply(overtaken.back()), "modified in the meantime");
   EXPECT_EQ(replica().port, kPort);
 }
 
@@ -229,9 +231,10 @@ TEST_F(ReplicaCommandsTest, LiveReplica_StaysUntilItIsDropped) {
   expect_refused(replace("0/a", "0/a", false), "already part");
   expect_ok(replace("0/a", "3/a", false));
   EXPECT_EQ(sets(), "[3/a 1/a 2/a 0/a*-]");
-  expect_refused(replace("0/a", "3/b", false), "leaving already");
-  expect_refused(remove(2, {"1/a"}), "still leaving");
-  expect_refused(give("drop-replicas", {{"brick", id("0/a")}, {"map_version", volume().map.version - 1}}), "meanwhile");
+  expect_refused(replace("0/a", "3/b", false), "already being removed");
+  expect_refused(remove(2, {"1/a"}), "still being removed");
+  expect_refused(give("drop-replicas", {{"brick", id("0/a")}, {"map_version", volume().map.version - 1}}),
+                 "in the meantime");
   drop(0);
   EXPECT_EQ(sets(), "[3/a 1/a 2/a]");
 }
@@ -245,7 +248,7 @@ TEST_F(ReplicaCommandsTest, LastReplica_BecomesThePlainBrick_AlsoAfterARestore) 
   keep_instance_states(replicated, state_);
   EXPECT_EQ(replicated.to_json().at("volumes"), state_.to_json().at("volumes"));
   expect_refused(remove(1, {"0/a", "1/a"}), "including its arbiter");
-  expect_refused(remove(1, {"2/a"}), "name 2 of each set");
+  expect_refused(remove(1, {"2/a"}), "specify 2 of the bricks of each replica set");
   expect_refused(remove(1, {"2/a", "2/a"}), "twice");
   expect_ok(remove(1, {"0/a", "2/a"}));
   drop(0);

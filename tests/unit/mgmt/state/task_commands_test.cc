@@ -153,7 +153,7 @@ TEST_F(TaskCommandsTest, StoppedVolume_BeginsNoTask_ButEndsOne) {
 TEST_F(TaskCommandsTest, Removal_BadInput_ChangesNothing) {
   refuse("remove-brick-start", leaving({}), "No brick");
   refuse("remove-brick-start", leaving({0, 1, 2}), "last brick");
-  refuse("remove-brick-start", leaving({1, 1}), "named twice");
+  refuse("remove-brick-start", leaving({1, 1}), "specified twice");
   refuse("remove-brick-start", {{"leaving", {"nonsense"}}}, "no such brick");
   refuse("remove-brick-stop", leaving({1}), "not started");
   give("set-weight", {{"weights", {{id(2), 0}}}});
@@ -161,9 +161,9 @@ TEST_F(TaskCommandsTest, Removal_BadInput_ChangesNothing) {
   give("remove-brick-start", leaving({1, 2}));
   refuse("remove-brick-commit", leaving({1, 2}), "not complete");
   refuse("remove-brick-commit", completed(leaving({1})), "node1:/b node0:/c");
-  refuse("remove-brick-stop", leaving({0, 1, 2}), "Name exactly");
-  refuse("rebalance-stop", Json::object(), "are leaving");
-  refuse("add-brick", with_brick(completed(), place(1, "/d")), "are leaving");
+  refuse("remove-brick-stop", leaving({0, 1, 2}), "Specify exactly");
+  refuse("rebalance-stop", Json::object(), "are being removed");
+  refuse("add-brick", with_brick(completed(), place(1, "/d")), "are being removed");
 }
 
 TEST_F(TaskCommandsTest, Removal_OfTheRootsHome_Stopped_AddsTwoLayouts) {
@@ -182,7 +182,7 @@ TEST_F(TaskCommandsTest, Removal_OfTheRootsHome_Stopped_AddsTwoLayouts) {
 TEST_F(TaskCommandsTest, Removal_Committed_FreesPathPortAndPeer) {
   const Json detach = {{"peer", id_of(1'000'001).uuid()}};
   const uint16_t port = map().bricks[2].port;
-  expect_refused(state_.apply(command("peer-remove", detach)), "holds a brick");
+  expect_refused(state_.apply(command("peer-remove", detach)), "has a brick");
   give("remove-brick-start", leaving({1, 2}));
   EXPECT_EQ(give("remove-brick-commit", completed(leaving({2, 1}))).at("type"), "volume.bricks-removed");
   EXPECT_EQ(map().bricks[1].state, BrickState::kGone);
@@ -248,7 +248,7 @@ TEST_F(TaskCommandsTest, StandIn_KeepsIdAndLayouts_AndIsStillToBeMade) {
   EXPECT_FALSE(map().task);
   expect_refused(state_.apply(late), "no such brick");
   EXPECT_FALSE(volume().ready.contains(brick));
-  refuse("replace-brick-force", again, "replaced meanwhile");
+  refuse("replace-brick-force", again, "replaced in the meantime");
 
   give("rebalance-start");
   const Id task = map().task->id;
@@ -269,7 +269,7 @@ TEST_F(TaskCommandsTest, ForcedRemoval_OfTheRootsHome_MakesTheStandInItsHomeFirs
 TEST_F(TaskCommandsTest, ForcedRemoval_OfALeavingBrick_ContinuesThatRemoval) {
   give("remove-brick-start", leaving({1, 2}));
   const Json stale = completed(leaving({1, 2}));
-  refuse("remove-brick-force", stand_in(0, 1, "/s"), "are leaving");
+  refuse("remove-brick-force", stand_in(0, 1, "/s"), "are being removed");
   give("remove-brick-force", stand_in(1, 0, "/s"));
   EXPECT_EQ(map().layouts.size(), 3U);
   EXPECT_FALSE(volume().task_notes.auto_commit);
@@ -322,7 +322,7 @@ TEST_F(ClusterStateTest, Throttle_IsAnOptionOnlyInTheNewerFormOfTheCommand) {
   expect_refused(state_.apply(command("volume-set", set)), "no option");
   expect_refused(state_.apply(command("volume-reset", reset)), "no option");
   set["voters"] = Json::array();
-  expect_refused(state_.apply(command("volume-set", set)), "joined meanwhile");
+  expect_refused(state_.apply(command("volume-set", set)), "joined the cluster in the meantime");
   EXPECT_EQ(state_.commands_format, 0U);
   set["voters"].push_back(100);
   expect_ok(state_.apply(command("volume-set", set)));

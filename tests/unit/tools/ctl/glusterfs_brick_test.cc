@@ -194,7 +194,7 @@ TEST_F(GlusterfsBrick, NotOneWholeCopyOfEachFile_IsRefusedAndStaysAsItIs) {
   EXPECT_THAT(refusal(), HasSubstr(".shard"));
   fs::remove(brick_ + "/.shard");
   const auto inside = remove_glusterfs(brick_ + "/dir");
-  EXPECT_THAT(inside ? "cleaned" : inside.error(), HasSubstr("it lies in the GlusterFS brick " + brick_));
+  EXPECT_THAT(inside ? "cleaned" : inside.error(), HasSubstr("it is inside the GlusterFS brick " + brick_));
   EXPECT_TRUE(fs::exists(brick_ + "/dir/elsewhere") && fs::exists(handle("0000-elsewhere")));
 }
 
@@ -230,7 +230,7 @@ TEST_F(GlusterfsBrick, Served_IsRefused) {
   }
   char byte = 0;
   EXPECT_EQ(1, ::read(ready[0], &byte, 1));
-  EXPECT_THAT(refusal(), HasSubstr("it is in use, by process "));
+  EXPECT_THAT(refusal(), HasSubstr("it is in use by process "));
   ::kill(server, SIGKILL);
   ::waitpid(server, nullptr, 0);
   ::close(ready[0]);

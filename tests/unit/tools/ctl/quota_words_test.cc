@@ -17,16 +17,16 @@ TEST(Amounts, Size_AmbiguousOrWrong_IsRefusedWithItsCause) {
   const std::pair<const char*, const char*> cases[] = {{"1,5GB", "comma"},
                                                        {"10Gb", "bits"},
                                                        {"10 gbit", "bits"},
-                                                       {"10", "lack a unit"},
-                                                       {"100000.5", "lack a unit"},
-                                                       {"0GB", "above zero"},
+                                                       {"10", "unit seems to be missing"},
+                                                       {"100000.5", "unit seems to be missing"},
+                                                       {"0GB", "greater than zero"},
                                                        {"-1GB", "a number"},
                                                        {"", "a number"},
                                                        {"1.2.3G", "a number"},
-                                                       {"1e3", "unit is none"},
-                                                       {"80%", "unit is none"},
-                                                       {"10 000", "unit is none"},
-                                                       {"99999999999999999999999", "above 4096PB"}};
+                                                       {"1e3", "unit must be"},
+                                                       {"80%", "unit must be"},
+                                                       {"10 000", "unit must be"},
+                                                       {"99999999999999999999999", "maximum is 4096PB"}};
   for (const auto& [text, cause] : cases) {
     const auto size = parse_size(text);
     EXPECT_THAT(size ? "" : size.error(), testing::HasSubstr(cause)) << text;
@@ -46,7 +46,7 @@ TEST(GlusterfsQuotas, Commands_KeepNestedLimits_AndQuotePaths) {
                                       {"/b/home", 3U << 29, false, 70},
                                       {"/b", 500, true, UINT64_MAX},
                                       {"/b/it's $(x)\n", 1000}}),
-            "GlusterFS's quotas end here. These commands set them on the new volume:\n"
+            "The GlusterFS quotas are not carried over. These commands set them on the new volume:\n"
             "  voldctl volume quota VOLUME enable\n"
             "  voldctl volume quota VOLUME limit-objects / 500\n"
             "  voldctl volume quota VOLUME limit-usage /home 1536MB 70%\n"

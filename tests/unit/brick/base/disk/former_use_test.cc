@@ -46,7 +46,7 @@ TEST(FormerUse, AttributesCannotBeRead_SaysSo) {
   const store::ScratchDirectory scratch;
   std::filesystem::create_directory(scratch / "dir");
   test::with_failing_call({SYS_getxattr, EIO},
-                          [&] { EXPECT_THAT(former_use(scratch.path()), testing::HasSubstr("cannot be read: ")); });
+                          [&] { EXPECT_THAT(former_use(scratch.path()), testing::HasSubstr("another volume failed: ")); });
 }
 
 }  // namespace

@@ -436,12 +436,12 @@ TEST_F(Heal, SilentPeer_EndsItWithoutAChange) {
   const LinkPair links = make_link_pair().value();
   const TreeState before = source.journal().state();
   EXPECT_EQ(serve_heal(source.tree(), source.journal(), source.quarantine(), *links.first, {.silence_ms = 20}),
-            explain("The other replica does not answer."));
+            explain("The other replica does not respond."));
   EXPECT_TRUE(source.journal().state() == before);
   HealProgress progress;
   EXPECT_EQ(
       heal(source.tree(), source.journal(), source.quarantine(), *links.first, *primary, progress, {.silence_ms = 20}),
-      explain("The other replica does not answer."));
+      explain("The other replica does not respond."));
 }
 
 }  // namespace

@@ -216,7 +216,7 @@ TEST_F(HealQuarantine, NoSpace_DisputedCopyStays_AndTheHealSaysWhy) {
     damage_entry(vanishes ? Item{Item::Kind::kEntry, store::kRootKey, name}
                           : Item{Item::Kind::kData, key_of(name), {}, 0, 9});
     const std::string filler = fill_quarantine();
-    EXPECT_THAT(primary->heal(target).error, testing::HasSubstr("no room for the disputed copy of /" + name));
+    EXPECT_THAT(primary->heal(target).error, testing::HasSubstr("enough space to save the disputed copy of /" + name));
     ASSERT_TRUE(target.quarantine().discard(filler));
     heal_and_compare();
     EXPECT_EQ(kept(true)["/" + name], before);
@@ -231,7 +231,8 @@ TEST_F(HealQuarantine, PrimaryHasLostAChangedFile_GivesWay_OrElseTheTargetKeepsI
   write("dir/file", 100);
   std::filesystem::remove(source.path("dir/file"));
   primary->has_successor = true;
-  EXPECT_EQ(primary->heal(target).error, "The primary has met damage, and hands over.");
+  EXPECT_EQ(primary->heal(target).error,
+            "The primary found damage in its own copy, and is handing over the primary role.");
   EXPECT_EQ(on_target({"dir/file"}), before);
   EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
   primary->has_successor = false;

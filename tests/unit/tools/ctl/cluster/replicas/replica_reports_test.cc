@@ -58,7 +58,7 @@ TEST(OkToStop, ReplicaThatHealsOrHasJustDied_DoesNotCount) {
   healing.peer(2)["state"] = "healing";
   dead.kill(2);
   for (const ReportedSet& set : {healing, dead}) {
-    EXPECT_THAT(set.needs("b"), HasSubstr("1 of its copies in sync, and needs 2"));
+    EXPECT_THAT(set.needs("b"), HasSubstr("1 of its copies in sync, but requires 2"));
     EXPECT_EQ(set.needs("c"), "");
   }
 }
@@ -66,7 +66,7 @@ TEST(OkToStop, ReplicaThatHealsOrHasJustDied_DoesNotCount) {
 TEST(OkToStop, SetWithoutAPrimary_NeedsAllThatRun) {
   ReportedSet set({"a", "b", "c"}, 2);
   set.kill(0);
-  EXPECT_THAT(set.needs("b"), HasSubstr("does not serve"));
+  EXPECT_THAT(set.needs("b"), HasSubstr("is down, and may need this node"));
   EXPECT_EQ(set.needs("a"), "");
 }
 
@@ -76,7 +76,7 @@ TEST(HealReport, ReplicaThatHasJustDied_IsNotInSync) {
   EXPECT_EQ(set.role(1), "in sync");
   EXPECT_EQ(set.role(2), "away");
   EXPECT_THAT(heal_info_text(set.report()), HasSubstr("degraded; 2 of 3 copies in sync"));
-  EXPECT_THAT(set.screen(), HasSubstr("Volume vol is degraded. No answer from c:/b."));
+  EXPECT_THAT(set.screen(), HasSubstr("Volume vol is degraded. These bricks are offline or do not respond: c:/b."));
 }
 
 TEST(ClusterStatus, RunningWork_ShowsItsProgress_AndOnlyAHealNeedsAttention) {
@@ -117,7 +117,7 @@ TEST(ClusterStatus, ProvisionalReplicaThatWaitsForADeadServer_IsNoRunningHeal) {
   set.peer(1).update({{"provisional", true}, {"heal", {{"items_done", 9}}}});
   set.kill(2);
   EXPECT_THAT(set.screen(), testing::Not(HasSubstr("Running:")));
-  EXPECT_THAT(set.screen(), HasSubstr("Volume vol is degraded. No answer from c:/b."));
+  EXPECT_THAT(set.screen(), HasSubstr("Volume vol is degraded. These bricks are offline or do not respond: c:/b."));
 }
 
 TEST(HealReport, ProvisionalReplica_IsInSync_AndExplained) {
@@ -128,7 +128,7 @@ TEST(HealReport, ProvisionalReplica_IsInSync_AndExplained) {
   const std::string text = heal_info_text(set.report());
   EXPECT_THAT(text, HasSubstr("degraded; 3 of 3 copies in sync"));
   EXPECT_THAT(text, HasSubstr("in-sync, provisional"));
-  EXPECT_THAT(text, HasSubstr("A heal compares the rest."));
+  EXPECT_THAT(text, HasSubstr("a heal will check the rest."));
 }
 
 TEST(HealReport, RunningHeal_ShowsItsProgressOrItsError) {
@@ -149,7 +149,7 @@ TEST(HealReport, DeposedPrimary_GivesNoBacklogButKeepsItsVerification) {
   set.status(0)["verification"] = {{"finished_at", 1}, {"differences", Json::array({{{"path", "/x\033[2J"}}})}};
   EXPECT_EQ(set.report()[0].state, Health::kDown);
   EXPECT_FALSE(set.report()[0].items_pending.has_value());
-  EXPECT_THAT(heal_info_text(set.report()), HasSubstr("no majority; not repaired"));
+  EXPECT_THAT(heal_info_text(set.report()), HasSubstr("no copy has a majority; not repaired"));
   EXPECT_THAT(heal_info_text(set.report()), testing::Not(HasSubstr("\033[2J")));
 }
 

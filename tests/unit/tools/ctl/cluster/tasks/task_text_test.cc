@@ -79,7 +79,7 @@ TEST_F(TaskTextTest, FirstTask_WarnsOfEachOlderMountOnce) {
   EXPECT_EQ(lockout_warning(volume(), bricks_), "");
   map_.task.reset();
   EXPECT_FALSE(task_of(volume(), bricks_));
-  EXPECT_THAT(lockout_warning(volume(), bricks_), HasSubstr("No mount that is connected now is too old."));
+  EXPECT_THAT(lockout_warning(volume(), bricks_), HasSubstr("None of the connected mounts is too old."));
   for (Json& each : bricks_) each["version"] = "99.0.0";
   EXPECT_EQ(lockout_warning(volume(), bricks_), "");
   live(0)["clients"] = live(1)["clients"] = Json::parse(R"([
