@@ -15,7 +15,8 @@ namespace voldfs::replica {
 
 namespace {
 
-// The voter of a replica that is in sync and answers. None: the command has no such field.
+// Returns the voter id of the replica that `field` names, which must be in sync and respond. Returns none if the
+// command has no such field.
 Explained<Id> named_voter(const ReplicaParts& parts, Primary& primary, const nlohmann::json& command,
                           const char* field) {
   if (!command.contains(field)) return Id{};
@@ -63,7 +64,7 @@ Explained<void> lower_minimum(Primary& primary, const nlohmann::json& command) {
   return {};
 }
 
-// A heal does not search for the path of a file that it keeps silently.
+// Fills in the missing paths. A heal does not look up the path of a file that it saves without a warning.
 std::vector<QuarantineEntry> with_paths(const Tree& tree, std::vector<QuarantineEntry> entries) {
   std::vector<InodeKey> keys;
   for (const QuarantineEntry& entry : entries)
@@ -86,7 +87,7 @@ Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool disc
     if (!is_forced && quarantine.may_hold_last_copy(id.get<std::string>()))
       return explain(
           "It may hold the only sound copy of its file. Restore it and compare, and then discard it with `force`.");
-    // That takes a damaged copy as it is. A running heal, however, relies on its open entries.
+    // Discarding an open entry accepts a damaged copy as it is. That is refused during a heal, which relies on it.
     const bool also_open = is_forced && (parts.copy->is_exact() || !parts.roles->secondary().has_link());
     const auto done = quarantine.discard(id.get<std::string>(), also_open);
     if (done) return nlohmann::json::object();

@@ -25,7 +25,8 @@ namespace voldfs::replica {
 
 namespace {
 
-// `.voldfs` holds the volume's secret, and no heal undoes a chmod -R or a chown -R there.
+// Restores the owner and mode of `.voldfs`, which contains the volume's secret. No heal undoes a chmod -R or chown -R
+// there.
 void keep_private(int dot) {
   struct stat status {};
   if (::fstat(dot, &status) != 0 || (status.st_uid == 0 && (status.st_mode & (S_IRWXG | S_IRWXO)) == 0)) return;
@@ -82,14 +83,14 @@ class Replica::Impl {
   server::MountReports reports_;
   MountReach reach_{searches_, timeouts_};
   unique_fd folder_;
-  std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and paths_, context_ and roles_
+  std::unique_ptr<LocalCopy> copy_;  // A witness has no copy_, paths_, context_ or roles_.
   std::optional<DiskWatch> disk_;
   std::unique_ptr<Voter> voter_;
   std::unique_ptr<PeerPaths> paths_;
   std::unique_ptr<RestoreGuard> restore_guard_;
   std::optional<Context> context_;
   std::unique_ptr<RoleSwitch> roles_;
-  std::atomic<bool> has_roles_{false};  // the voter calls back before
+  std::atomic<bool> has_roles_{false};  // The voter may call back before roles_ is set.
   std::unique_ptr<Gateway> gateway_;
   std::unique_ptr<MetricsServer> metrics_;
   bool is_stopped_ = false;
@@ -99,7 +100,8 @@ Explained<void> Replica::Impl::open() {
   const store::Identity& identity = directory_->identity();
   folder_.reset(::openat(directory_->dot(), kReplicaFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   if (!folder_) return explain(directory_->complaint("cannot open .voldfs/replica", Error::from_errno()));
-  disk_meter_.load(boottime_ms());  // so that the reads of the start count
+  // Take a first sample, so that the reads during the start are measured.
+  disk_meter_.load(boottime_ms());
   if (auto checked = refuse_if_restored(); !checked) return checked;
   if (!identity.is_witness) {
     if (auto fit = store::probe_for_existing_brick(directory_->dot(), directory_->path()); !fit) return fit;
@@ -109,7 +111,8 @@ Explained<void> Replica::Impl::open() {
     copy_ = std::move(*copy);
   }
   watch_disk();
-  const auto found_view = Voter::read_view(folder_.get());  // the voter reports an error
+  // If this read fails, Voter::start() reports the error.
+  const auto found_view = Voter::read_view(folder_.get());
   const bool owed_scrub = !found_view || !*found_view || (*found_view)->owes_scrub;
   auto voter = Voter::start({
       .folder = folder_.get(),
@@ -159,7 +162,8 @@ void Replica::Impl::watch_disk() {
   });
 }
 
-// The remedy for what keeps this copy out of its set, although its file system works. Null: nothing does.
+// Returns advice for a fault that keeps this copy out of its set although its file system works, or null if there is no
+// such fault.
 const char* Replica::Impl::own_fault() {
   if (!copy_) return nullptr;
   if (copy_->tree().metadata_watch().check_erased()) return kErasedRemedy;

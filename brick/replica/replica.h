@@ -7,28 +7,77 @@
 
 #include "brick/replica/role/replica_options.h"
 
+// This folder replicates a brick (one share of a volume, stored in an ordinary directory) across several servers. This
+// header is its entry point. The full design is in replication.md, views.md, heal.md and damage.md in docs/design.
+//
+// The replicas of one brick form a set. One replica, the primary, runs the brick server and handles the clients'
+// requests. It records every change to its disk as an update, and streams the updates to the secondaries, which apply
+// them in order. A reply is sent only after every replica that is in sync has applied the updates before it. A
+// secondary therefore contains what `kill -9` could have left on the primary, and a failover is a restart of the brick
+// on another server. A witness (users call it an arbiter) stores no files and only votes.
+//
+// The replicas elect the primary among themselves. What they agree on is a view, which names the primary, the voters
+// and the replicas that are in sync. The period of one primary is a term. Only a replica that is in sync can be
+// elected, and a primary replies only while a quorum grants it a lease. For example, in a set of A, B and C:
+//
+//   A is elected       A serves the clients, and each reply waits for B and C
+//   C goes offline     A proposes a view without C, and replies continue once a quorum has stored that view
+//   C returns          A resends the updates that C has missed, or heals C if it no longer has them
+//   C has caught up    A waits for C again, and proposes a view with C
+//   A goes offline     A's lease expires, B or C is elected for a new term, and the clients reconnect to it
+//
+// A heal makes a replica equal to the primary. It compares the files that the change logs of both replicas list, and
+// copies what differs. It always copies from the primary, so it could spread damage from the primary's disk. The
+// replicas therefore compare their copies in the background, and a primary whose copy is wrong hands its role to a
+// replica with an intact copy.
+//
+// The subfolders divide the work as follows:
+//
+//   role/      The primary, the secondary, and the switch between them. It combines all of the other folders.
+//   view/      Views, elections and leases.
+//   tree/      The replicated files. It records updates on the primary, and applies them on a secondary.
+//   stream/    The ordering, sending and acknowledging of updates.
+//   log/       The journal, which records what may have changed, so that a heal need not compare everything.
+//   heal/      The heal, and the quarantine, where a replica saves the data that a repair would destroy.
+//   verify/    The comparison of copies, and the choice of the intact one.
+//   net/       The listening port, and the authenticated links between replicas.
+//   util/      Checksummed files.
 namespace voldfs::replica {
 
-// One replica of a replicated brick: a primary, a secondary or a witness (docs/design/replication.md). Several may live
-// in one process. start(), stop() and kill() are for one thread, the rest for any.
+// One replica of a set, in whichever role it has at the moment. The voldbrick program creates it with start(), and
+// calls stop() before it exits. In between, the replica runs on threads of its own. It listens on one port, takes part
+// in elections, and switches between the roles of primary and secondary.
+//
+// The object owns everything that outlasts a term: the brick's directory, the LocalCopy, the Voter, the Gateway and the
+// RoleSwitch. Several replicas can run in one process, which the tests make use of.
+//
+// start(), stop() and kill() must be called on one thread. The other methods may be called on any thread.
 class Replica {
  public:
-  // Makes the directory a replica first if the options say so. Returns when it listens, and before any election.
+  // Opens the directory and starts the replica. If `options.server.store.init` is set, it first initializes the
+  // directory as a replica (see role/setup.h). It returns as soon as the replica listens, and does not wait for an
+  // election. An error is a sentence for the administrator.
   static Explained<std::unique_ptr<Replica>> start(ReplicaOptions options);
-  ~Replica();  // stop(), if nobody did
+  // Calls stop(), unless the replica has already been stopped or killed.
+  ~Replica();
   Replica(const Replica&) = delete;
   Replica& operator=(const Replica&) = delete;
 
-  // Hands the primary's role over, leaves the view, and syncs the disk. It needs no heal if it returns soon.
+  // Shuts down in order. The replica hands over the primary role if it has it, asks to be removed from the replicas in
+  // sync, and syncs its disk. If it returns soon, it can continue without a heal.
   void stop();
-  // For tests: as kill -9.
+  // Stops without telling the other replicas or closing the journal, as `kill -9` would. Only tests use it.
   void kill();
 
   uint16_t port() const;
-  std::string status() const;  // JSON, as kStatus answers
+  // Returns the JSON document with which the replica answers a kStatus request.
+  std::string status() const;
+  // Returns the metrics in the Prometheus text format.
   std::string prometheus() const;
-  std::string command(std::string_view json);  // as kReplicaCommand answers
-  // For tests. Null unless it is the primary; valid until its term ends.
+  // Runs an administrator's command, and returns the JSON reply (see commands.h).
+  std::string command(std::string_view json);
+  // Returns the brick server, or null if this replica is not the primary. The pointer is valid until the term ends.
+  // Only tests use it.
   server::BrickServer* server();
 
  private:

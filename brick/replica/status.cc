@@ -34,7 +34,8 @@ status::PeerState state_name(const MemberState& member) {
   return member.is_in_sync ? status::PeerState::kInSync : status::PeerState::kCatchingUp;
 }
 
-// An estimate, in inodes. Of a replica that has not been seen in this term, it counts from the term's beginning.
+// Estimates how many inodes the member has to catch up on. For a replica that has not been seen in this term, the count
+// starts at the beginning of the term.
 uint64_t items_pending(const MemberState& member, LocalCopy& copy, const Primary& primary) {
   if (member.is_in_sync && member.follower.is_streaming) return 0;
   if (member.peer.phase == PeerState::Phase::kHealing) return member.peer.heal.progress->items_left.load();
@@ -191,7 +192,7 @@ Id id_in_map(const SetGoal& goal, const Id& voter) {
   return entry != nullptr ? entry->id : voter;
 }
 
-// The map's version is read first, so `settled` speaks of that map or a later one.
+// The map's version is read first, so `settled` refers to that map or a later one.
 std::string status_document(const ReplicaParts& parts) {
   const std::shared_ptr<Primary> primary = parts.primary();
   status::Brick brick;

@@ -6,7 +6,8 @@
 namespace voldfs::replica {
 namespace {
 
-// Nothing is in flight to a replica that does not read, so a slow disk does not count.
+// Returns whether the network holds up the stream. A slow disk does not count, because no data is in flight to a
+// replica that does not read from its socket.
 bool waits_for_wire(const ChainPlanner::Secondary& secondary) {
   const Transit& transit = secondary.transit;
   return transit.in_flight != 0 && transit.in_flight + transit.unsent >= kChainBacklogBytes;
@@ -28,14 +29,14 @@ void ChainPlanner::stay_direct() {
 }
 
 void ChainPlanner::sample_direct(int64_t now_ms, const Secondaries& secondaries) {
-  // One may be slow. A chain would keep both busy, and so erase the evidence.
+  // One secondary may be slow. A chain would keep both busy, which would hide the evidence.
   if (std::ranges::any_of(secondaries, &Secondary::is_late) && !std::ranges::all_of(secondaries, &Secondary::is_behind))
     backoff_until_ms_ = std::max(backoff_until_ms_, now_ms + kChainBackoffFirstMs);
   if (std::ranges::none_of(secondaries, waits_for_wire)) return stay_direct();
   const uint64_t bytes = (secondaries[0].delivered_bytes + secondaries[1].delivered_bytes) / 2;
   const auto rate = rate_with({now_ms, bytes}, kChainAfterMs);
   if (!rate || *rate < kChainBytesPerMsMin || now_ms < backoff_until_ms_) return;
-  // The middle's port carries the stream besides what its own mounts write.
+  // The middle has to send the stream in addition to what its own mounts write, so pick the secondary that writes less.
   const auto [middle, tail] = std::ranges::minmax(secondaries, {}, [this](const Secondary& each) {
     return std::pair(each.uploaded_bytes, each.voter != failed_tail_);
   });
@@ -50,7 +51,8 @@ void ChainPlanner::sample_chain(int64_t now_ms, Chain& chain, const Secondary& m
   const auto rate = rate_with({now_ms, middle.delivered_bytes}, kChainWindowMs);
   if (!rate) return;
   if (*rate * 100 < chain.direct_bytes_per_ms * kChainRatePercentMin) return give_up(now_ms, tail.voter);
-  if (!tail.is_late) backoff_ms_ = kChainBackoffFirstMs;  // otherwise the middle may only have run ahead
+  // If the tail is late, the good rate may only mean that the middle has run ahead.
+  if (!tail.is_late) backoff_ms_ = kChainBackoffFirstMs;
 }
 
 std::optional<uint64_t> ChainPlanner::rate_with(const Sample& sample, int64_t window_ms) {

@@ -16,11 +16,13 @@ struct LostConflict {
   std::vector<Item> items;  // The items of that update, which must be repaired on this replica.
 };
 
-// Acts when secondaries refuse an update because it does not fit their copies (docs/design/damage.md).
+// Acts on the primary when secondaries refuse a replicated update because it does not fit their copies, for example
+// because a name leads to a different inode there (docs/design/damage.md, "A refused update").
 //
-// Either side may be the damaged one, and a heal would overwrite the secondary's copy. The handler therefore keeps the
-// refusing secondaries in sync, where they are not healed, until resolve_conflict() has decided against them. If the
-// decision goes against the primary, the handler cuts the stream and asks for the term to end.
+// Either side may be the damaged one, and a heal would overwrite the secondary's copy with the primary's. The handler
+// therefore keeps the refusing secondaries in sync, where they are not healed, until resolve_conflict() has decided
+// against them. If the decision goes against the primary, the handler cuts the stream of updates and asks the primary
+// to step down.
 //
 // This class has no lock of its own. Its owner, the Membership, calls it only while it holds its lock.
 class ConflictHandler {

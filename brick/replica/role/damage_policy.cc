@@ -44,7 +44,8 @@ std::vector<DamageRule> damage_rules(const DamageFacts& facts, const Timeouts& t
   const size_t useful = find_secondary(all, [&](size_t other) {
     return can_repair(other, 0) || find_secondary(all, [&](size_t target) { return can_repair(other, target); }) != 0;
   });
-  // A replica leaves its set for a heal. That would queue behind another heal, and the set might stand still meanwhile.
+  // A replica goes out of sync for a heal. If that heal had to wait for another one, the set might stop serving
+  // meanwhile.
   const bool may_heal = trigger == kRepair && (facts.has_spare_copy || !has_returning);
 
   const bool is_examined = facts.differences.has_value();
@@ -61,8 +62,8 @@ std::vector<DamageRule> damage_rules(const DamageFacts& facts, const Timeouts& t
   return {
       {kFail, facts.is_term_over},
 
-      // A heal copies from the primary alone, so the role goes to where the sound copies are. A heal comes before a
-      // hand-over to a replica that is worse somewhere, or two replicas would pass the role back and forth.
+      // A heal copies only from the primary, so the role goes to the replica with the intact copies. A heal comes
+      // before a hand-over to a replica that has damage of its own, or two replicas would pass the role back and forth.
       {kHandOver, trigger == kRepair && better != 0, better},
       {kHeal, may_heal && worse != 0, worse},
       {kHandOver, may_heal && useful != 0, useful},
@@ -76,13 +77,14 @@ std::vector<DamageRule> damage_rules(const DamageFacts& facts, const Timeouts& t
       {kFail, cannot_compare},
       {kExamine, !is_examined && (has_current || trigger == kMove || trigger == kCopy)},
 
-      // A secondary has the sound copy. The request for which the last primary has handed over gets its turn first.
+      // A secondary has the intact copy. Early in a term the caller waits, so that the request for which the previous
+      // primary has handed over can run first.
       {kWait, has_lost && facts.term_ms < timeouts.recovery_ms()},
       {kHandOver, has_lost && facts.may_hand_over, intact},
       {kFail, has_lost},
 
-      // No better copy is at hand, but one may be coming. A heal never waits for another heal, which may be waiting for
-      // it. A wait costs nothing while the set does not serve.
+      // No better copy is available, but one may be coming. A heal never waits for another heal, which could deadlock.
+      // Waiting costs nothing while the set does not serve.
       {kWait, trigger == kUnusable && has_returning && is_term_new},
       {kWait, trigger == kLost && has_connecting && is_term_new},
       {kWait, is_suspect && (has_connecting || facts.is_erased)},

@@ -28,7 +28,8 @@ const char* reason_for(const RankedDifference& ranked, size_t replica) {
   return is_modified_out_of_band ? kOutOfBandReason : kOutvotedReason;
 }
 
-// A secondary serves no local read of a copy whose attributes differ, or that is marked.
+// Returns whether a mount may have read wrong data directly from a secondary. That is impossible if the copy's
+// attributes differ or if it was already marked, because a secondary serves no reads from such a copy.
 bool may_have_served_wrong_bytes(const RankedDifference& ranked) {
   const Difference& difference = ranked.difference;
   const auto is_of_data = [](const Mismatch& each) { return each.probe.kind == Item::Kind::kData; };
@@ -64,7 +65,8 @@ DamageResponse::Action DamageResponse::resolve(Trigger trigger, const InodeKey& 
       else if (found.error().code == EAGAIN) pause_for(kRecheckMs);
       else ++facts.failures, pause_for(kRoleTickMs);
     } else if (action == Action::kHandOver) {
-      // A heal seldom moves the role, because it begins anew under the successor, which may have damage of its own.
+      // A heal may move the role only rarely, because it restarts under the successor, which may have damage of its
+      // own.
       HandOverBudget& budget = term_.context.hand_overs;
       facts.may_hand_over =
           trigger == Trigger::kHealUnreadable
@@ -72,7 +74,7 @@ DamageResponse::Action DamageResponse::resolve(Trigger trigger, const InodeKey& 
               : budget.spend(HandOverCause::kDamagedInode, kHandOversPerInodeMax, timeouts.stable_ms(), key);
       if (facts.may_hand_over) return hooks_.hand_over_at_once(voters[replica]), action;
     } else {
-      // Otherwise the successor would replay the request's error.
+      // Cut the stream, or the successor would repeat the request's error instead of running the request again.
       if (facts.is_term_over && trigger != Trigger::kHealUnreadable) term_.sequencer.cut();
       return action;
     }
@@ -149,7 +151,8 @@ Result<bool> DamageResponse::check(Trigger trigger, int fd, const InodeKey& key,
   Tree& tree = term_.context.copy.tree();
   if (tree.is_mapped(fd, key)) return true;
   const auto is_modified_out_of_band = [&] { return tree.ctimes().unverified_level(fd, key) > tolerated; };
-  if (is_modified_out_of_band()) verifier_.request_sweep();  // whoever has touched one inode has hardly stopped there
+  // A program that has modified one inode has probably modified others too.
+  if (is_modified_out_of_band()) verifier_.request_sweep();
   else if (trigger == Trigger::kOutOfBand) trigger = Trigger::kKeyless;
   const Action action =
       resolve(trigger, key, [&](const std::vector<Id>& voters) -> Result<std::vector<RankedDifference>> {
@@ -164,7 +167,7 @@ Result<bool> DamageResponse::check(Trigger trigger, int fd, const InodeKey& key,
   return action == Action::kServe;
 }
 
-// A large file is served while the Verifier compares its data.
+// Compares an inode that was modified out of band. A large file is served while the Verifier compares its data.
 Result<std::vector<RankedDifference>> DamageResponse::compare_out_of_band(const std::vector<Id>& voters, int fd,
                                                                           const InodeKey& key,
                                                                           UnverifiedLevel tolerated) {
@@ -189,7 +192,8 @@ Result<std::vector<RankedDifference>> DamageResponse::compare_out_of_band(const 
   return lowered ? std::move(found) : fail(lowered.error());
 }
 
-// A part of a file proves too little for a mark. So the Verifier compares all of it, and is given a moment for that.
+// Comparing a part of a file is not enough to mark a copy. If the part differs, the Verifier is asked to compare the
+// whole file, and this function waits briefly for the result.
 Result<void> DamageResponse::check_range(Trigger trigger, const Item& item) {
   const Action action = resolve(trigger, item.inode, [&](const std::vector<Id>& voters) {
     auto found = compare(
@@ -223,7 +227,8 @@ Result<std::vector<RankedDifference>> DamageResponse::compare(const std::vector<
   return rank_all(std::move(found->differences), voters, {});
 }
 
-// A defragmenter moves the mtime of a directory, and so does a file that has come and gone. That is no damage.
+// A directory that differs only in its mtime is not damaged, and is corrected by an ordinary update. A defragmenter
+// causes such a difference, and so does a file that was created and removed again.
 std::vector<RankedDifference> DamageResponse::rank_all(std::vector<Difference> differences,
                                                        const std::vector<Id>& voters, const Id& source) {
   std::vector<RankedDifference> all;
@@ -234,7 +239,8 @@ std::vector<RankedDifference> DamageResponse::rank_all(std::vector<Difference> d
       const Reading& best = readings[std::ranges::min_element(marks) - marks.begin()];
       const Timestamp own = *readings.front().mtime;
       if (disk_.restore_mtime(difference.inode, own, best.mtime.value_or(own))) {
-        verifier_.suspect(difference.inode);  // so that the copies count as untouched again
+        // The next comparison marks the copies as verified.
+        verifier_.suspect(difference.inode);
         continue;
       }
     }
@@ -247,7 +253,7 @@ Result<std::vector<RankedDifference>> DamageResponse::mark_copies(ComparisonGrou
                                                                   std::vector<Difference> differences,
                                                                   const std::set<InodeKey>& marked, const Id& source) {
   std::vector<RankedDifference> all = rank_all(std::move(differences), group.voters(), source);
-  // Clients may have read the wrong copy. Mounts and backups go by the ctime.
+  // Clients may have read the wrong copy. A new ctime makes mounts and backup programs read the inode again.
   for (const auto& [difference, marks] : all) {
     spdlog::warn("replicas_differ path={:?} what={}", difference.path(), difference.what());
     if (marks[0] >= Mark::kDamaged && marks[0] > difference.evidence[0].mark)

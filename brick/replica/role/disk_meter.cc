@@ -32,7 +32,7 @@ unique_fd DiskMeter::counters_of(int fd) {
   struct stat status {};
   if (::fstat(fd, &status) != 0) return {};
   if (unique_fd counters = open(status.st_dev)) return counters;
-  // btrfs has a device number of its own.
+  // btrfs reports a virtual device number, so look the device up in the mount table.
   const auto mount = mount_entry_of(fd);
   const bool has_device = mount && mount->device.starts_with("/dev/") && ::stat(mount->device.c_str(), &status) == 0 &&
                           S_ISBLK(status.st_mode);
@@ -49,7 +49,7 @@ std::optional<DiskMeter::Sample> DiskMeter::read(int64_t now_ms) const {
   return Sample{now_ms, fields[0], fields[3], fields[2], fields[4], fields[7], fields[2] + fields[6], fields[9]};
 }
 
-// The reads of a sound disk take long too if many wait at once, if they are large, or if they wait behind many writes.
+// Reads on a healthy disk also take long if many are queued, if they are large, or if they wait behind many writes.
 void DiskMeter::detect_slow_reads(const Sample& first, const Sample& last, const Sample& now) {
   const auto window_ms = static_cast<uint64_t>(now.time_ms - first.time_ms);
   const uint64_t reads = now.reads - first.reads, read_sectors = now.read_sectors - first.read_sectors;
@@ -80,7 +80,7 @@ DiskLoad DiskMeter::load(int64_t now_ms) {
     return load_;
   }
   const Sample last = samples_.back();
-  // The counters of times have 32 bits.
+  // The kernel's time counters have 32 bits and wrap around.
   if (now->reads > last.reads &&
       static_cast<uint32_t>(now->read_ms - last.read_ms) >= kSeekMs * (now->reads - last.reads))
     seek_latency_until_ms_ = now_ms + kSeekLatencyLastsMs;

@@ -10,31 +10,42 @@
 
 namespace voldfs::replica {
 
-// Tells a disk's load from the counters of its block device (Documentation/block/stat.rst of Linux). It never waits
-// for the disk. Any thread.
+// Measures the load of a replica's disk from the kernel's counters for its block device (Documentation/block/stat.rst
+// in Linux). The replicas send each other the result in their heartbeats. It lets the primary tell a busy disk, which
+// deserves more time, from a hung one, and it lets a replica whose disk reads slowly leave the reads to another.
+//
+// Each Replica has one meter. The meter reads only sysfs, so it does not block when the disk hangs. It is thread-safe.
 class DiskMeter {
  public:
-  // The counters of the device below `fd`. None: it has no single one, as on ZFS, or /sys is missing.
+  // Opens the counters of the block device that contains the file `fd`. Returns an invalid descriptor if the file
+  // system has no single device, as with ZFS, or if /sys is not mounted.
   static unique_fd counters_of(int fd);
+  // If `counters` is invalid, load() always returns a default DiskLoad.
   explicit DiskMeter(unique_fd counters) : counters_(std::move(counters)) {}
 
-  // Call at least each second. It reads the counters every kDiskSampleMs.
+  // Returns the load over the last kDiskWindowMs. The meter has no thread, and takes a sample in this call if the last
+  // one is at least kDiskSampleMs old. Call it at least once a second. `now_ms` is the result of boottime_ms().
   DiskLoad load(int64_t now_ms);
 
  private:
+  // The cumulative counters at one moment. A sector has 512 bytes, and `sectors` counts both reads and writes.
   struct Sample {
     int64_t time_ms = 0;
     uint64_t reads = 0, read_ms = 0, read_sectors = 0, writes = 0, write_ms = 0, sectors = 0, busy_ms = 0;
   };
 
   std::optional<Sample> read(int64_t now_ms) const;
+  // Updates the count of slow samples. `first` is the start of the window, and `last` is the sample before `now`.
   void detect_slow_reads(const Sample& first, const Sample& last, const Sample& now) REQUIRES(mutex_);
 
   const unique_fd counters_;
   Mutex<LockLevel::kLeaf> mutex_;
-  std::deque<Sample> samples_ GUARDED_BY(mutex_);  // of the last kDiskWindowMs, the oldest first
+  // The samples of the last kDiskWindowMs, oldest first.
+  std::deque<Sample> samples_ GUARDED_BY(mutex_);
   int64_t seek_latency_until_ms_ GUARDED_BY(mutex_) = 0;
-  int slow_samples_ GUARDED_BY(mutex_) = 0;  // up to kSlowReadSamples
+  // Rises with each sample of slow reads and falls with each sample of normal reads, between 0 and kSlowReadSamples.
+  int slow_samples_ GUARDED_BY(mutex_) = 0;
+  // When the last slow sample was taken, and until when the disk is reported to read slowly.
   int64_t slow_sample_ms_ GUARDED_BY(mutex_) = 0, slow_until_ms_ GUARDED_BY(mutex_) = 0;
   DiskLoad load_ GUARDED_BY(mutex_);
 };

@@ -10,14 +10,19 @@
 
 namespace voldfs::replica {
 
+// Why a primary wants to hand its role to another replica.
 enum class HandOverCause : uint8_t { kSlowness, kCorruption, kDamagedHealSource, kDamagedInode };
 
-// Keeps the primary's role from circling among replicas that each have damage, or each seem slow. It outlasts the
-// terms. Any thread.
+// Limits how often a replica hands over the primary role for the same cause. Without a limit, the role would circulate
+// forever among replicas that are all damaged or all seem slow, and each change interrupts the clients.
+//
+// A primary calls spend() before such a hand-over, and keeps its role if the call returns false. The Replica owns the
+// budget, so the counts survive when the role leaves and comes back. They are kept only in memory. The class is
+// thread-safe.
 class HandOverBudget {
  public:
-  // Counts a hand-over. Each cause has its own count, and within it each `inode`. False: there have been `count_max`
-  // within `period_ms` of the first.
+  // Counts one hand-over and returns true, unless `count_max` have already been counted in the current period. A period
+  // starts with its first hand-over and lasts for `period_ms`. Each pair of `cause` and `inode` has its own count.
   bool spend(HandOverCause cause, unsigned count_max, int64_t period_ms, const InodeKey& inode = {}) {
     const MutexLock lock(mutex_);
     std::erase_if(spent_, [](const auto& each) { return each.second.ends_ms <= boottime_ms(); });

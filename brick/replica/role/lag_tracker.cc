@@ -8,10 +8,13 @@
 namespace voldfs::replica {
 namespace {
 
-constexpr int64_t kSampleMaxMs = 500;     // a longer gap is the sampler's own delay
-constexpr int64_t kOthersBusyWeight = 4;  // so a replica must take five times as long as the others
+// A longer gap between two samples means that the sampling thread itself was delayed.
+constexpr int64_t kSampleMaxMs = 500;
+// With this weight, a replica must take five times as long as the others to count as slow.
+constexpr int64_t kOthersBusyWeight = 4;
 constexpr int64_t kIdleDivisor = 4;
-constexpr int64_t kWorkingDivisor = 3;  // equal disks begin their write-back seconds apart
+// Lateness counts less while the disk makes progress, because identical disks start their write-back seconds apart.
+constexpr int64_t kWorkingDivisor = 3;
 // The primary makes each change before the others, so one long change, such as the removal of a huge file, proves
 // nothing.
 constexpr int64_t kOneChangeMaxMs = 3'000;
@@ -35,10 +38,10 @@ void LagTracker::sample_secondary(int64_t now_ms, const FollowerState& follower,
   queues_[kChanges].wait_ms = now_ms - record_.since_ms;
   queues_[kSyncs].is_busy = sync != 0 || report.unwritten_bytes != 0;
   queues_[kSyncs].wait_ms = now_ms - (is_congested ? std::min(follower.disk_moved_ms, sync_.since_ms) : sync_.since_ms);
-  // One that catches up has more work than the others.
+  // A secondary that is catching up has more work than the others, so it does not count as late.
   for (Queue& queue : queues_) queue.is_late = follower.is_awaited && queue.wait_ms >= kLateMs;
 
-  // Nothing is in flight to a replica that does not read, so this is about the network alone.
+  // No data is in flight to a replica that does not read from its socket, so this measures only the network.
   const Transit before = std::exchange(transit_, transit);
   delivered_bytes_ = transit.acknowledged - std::min(transit.acknowledged, before.acknowledged);
   const bool is_choked = before.in_flight != 0 && transit.in_flight != 0 &&
@@ -65,12 +68,12 @@ Slowness LagTracker::detect_slowness(std::span<const LagTracker* const> others, 
     if (std::ranges::any_of(others, is_busy)) queue.debt_ms -= kOthersBusyWeight * elapsed_ms_;
     else if (queue.is_late) queue.debt_ms += load_.reads ? 0 : elapsed_ms_ / (load_.works ? kWorkingDivisor : 1);
     else if (!queue.is_busy) queue.debt_ms -= std::clamp(queue.debt_ms, -elapsed_ms_, elapsed_ms_ / kIdleDivisor);
-    // While its disk works through a long backlog, it keeps what the others have needed for theirs.
+    // While its disk works through a long backlog, the replica keeps the credit for the time that the others needed.
     const int64_t credit_max_ms = std::max(threshold_ms / 2, kOthersBusyWeight * saturated_ms_);
     queue.debt_ms = std::clamp(queue.debt_ms, -credit_max_ms, threshold_ms);
     is_slow |= queue.is_late && queue.debt_ms == threshold_ms;
   }
-  // Of two replicas nobody can say which one the link belongs to, or which one is as it should be.
+  // With only two replicas, it is impossible to tell which end of the link is slow, or which disk has the normal speed.
   if (!is_slow || others.size() < 2) return Slowness::kNone;
   return has_choked_link() ? Slowness::kLink : Slowness::kDisk;
 }

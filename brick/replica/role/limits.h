@@ -4,92 +4,130 @@
 #include <cstddef>
 #include <cstdint>
 
-// The times by which a replica acts. None of them is needed for safety: that rests on the lease and on stored views.
+// The timeouts and limits of the primary and the secondaries. They affect only availability and speed. Safety depends
+// on the primary's lease and on the stored views, and not on any value in this file.
 namespace voldfs::replica {
 
+// The default of `voldbrick --election_timeout_ms`.
 inline constexpr uint32_t kElectionTimeoutMsDefault = 2'500;
 
-// As multiples of the election timeout, so that one flag suits them to a slow machine.
+// The timeouts of a replica. All are derived from the election timeout, so that one flag adapts them to a slow server.
+// The comments give the defaults in parentheses.
 struct Timeouts {
-  int64_t silence_ms = kElectionTimeoutMsDefault;  // then a secondary is removed
+  // The election timeout. A secondary that does not respond for this long is removed from the replicas in sync (2.5 s).
+  int64_t silence_ms = kElectionTimeoutMsDefault;
 
-  int64_t recovery_ms() const { return silence_ms / 5; }    // for all to answer again when a lease is back
-  int64_t stall_ms() const { return 4 * silence_ms; }       // without a report: the same
-  int64_t disk_hang_ms() const { return 12 * silence_ms; }  // in one call: removal, or a handover
-  // Far behind the others for so long, a replica is slow. A shorter time would take a busy machine for that.
+  // After the primary was cut off or paused, the secondaries get this long to respond before it acts (0.5 s).
+  int64_t recovery_ms() const { return silence_ms / 5; }
+  // A secondary that responds, but makes no progress in the stream for this long, is removed (10 s).
+  int64_t stall_ms() const { return 4 * silence_ms; }
+  // A disk counts as hung if one call takes this long. A secondary is then removed, and a primary resigns (30 s).
+  int64_t disk_hang_ms() const { return 12 * silence_ms; }
+  // A replica counts as slow after it has lagged far behind the others for this long (4 s). The time never falls below
+  // its default, because a server that is merely busy would then be mistaken for a slow one.
   int64_t slow_ms() const { return std::max<int64_t>(silence_ms, kElectionTimeoutMsDefault) * 8 / 5; }
-  int64_t slow_hand_overs_ms() const { return 12 * stable_ms(); }  // for kSlowHandOversMax
-  // For so long mounts must reach another replica and not the primary, before it yields. As slow_ms(), it is not less
-  // on a fast set, because a mount needs up to 3 s to notice that a path is back.
+  // The period to which kSlowHandOversMax applies (1 hour).
+  int64_t slow_hand_overs_ms() const { return 12 * stable_ms(); }
+  // The primary steps down after mounts have reached another replica, but not the primary, for this long (4 s). This
+  // time never falls below its default either, because a mount needs up to 3 s to notice that a path works again.
   int64_t cut_off_ms() const { return slow_ms(); }
-  int64_t step_down_notice_ms() const { return 12 * stable_ms(); }  // that a replica tells the others of its yielding
-  // In sync for so long, a replica is forgiven its removals, and the preferred one gets the primary's role back.
+  // For this long, a replica tells the others that it has stepped down because mounts could not reach it (1 hour).
+  int64_t step_down_notice_ms() const { return 12 * stable_ms(); }
+  // After a replica has been in sync for this long, its earlier removals are forgotten. If it is the preferred replica,
+  // it can also get the primary role back (5 minutes).
   int64_t stable_ms() const { return 120 * silence_ms; }
-  // A replica that was removed too often follows the stream for stall_ms() before it joins, doubled up to this.
+  // A replica that was removed too often must follow the stream for a while before it rejoins. That probation starts at
+  // stall_ms(), and doubles with each further removal up to this limit (10 minutes).
   int64_t probation_max_ms() const { return 240 * silence_ms; }
 };
+// A secondary may fail this many times before it gets a probation (see Probation).
 inline constexpr unsigned kRemovalsWithoutProbation = 2;
+// A replica hands over the primary role for slowness at most this many times in Timeouts::slow_hand_overs_ms().
 inline constexpr unsigned kSlowHandOversMax = 2;
-// A replica that has missed no more records is healed beside another.
+// A replica that has missed at most this many records need not wait until the long heal of another replica ends.
 inline constexpr uint64_t kShortHealRecords = 100'000;
 
-inline constexpr int64_t kRoleTickMs = 100;  // between two looks at timers
-inline constexpr int64_t kJoinTickMs = 5;    // the same while a replica is about to join
+// The interval at which the threads of the roles check their timers.
+inline constexpr int64_t kRoleTickMs = 100;
+// The interval that the Membership uses instead while a secondary is about to join.
+inline constexpr int64_t kJoinTickMs = 5;
+// The interval between two health checks of the replica's own disk.
 inline constexpr int64_t kDiskLookMs = 500;
-// Work on a disk that goes on completing other requests may take this many times as long before it counts as hanging.
+// While a disk keeps completing other requests, the timeouts for work on it are extended up to this factor.
 inline constexpr int64_t kWorkingDiskHangs = 20;
 
-// The DiskMeter. A sound disk with work to do reaches one of the two rates; one that spins reaches several times that.
+// The DiskMeter samples the disk's counters at the first interval, and computes rates over the second.
 inline constexpr int64_t kDiskSampleMs = 200, kDiskWindowMs = 1'000;
+// A healthy disk that has work to do reaches at least one of these rates. Even a rotating disk is several times faster.
 inline constexpr uint64_t kHealthyRequestsPerSecond = 30, kHealthyBytesPerSecond = 4'000'000;
+// A disk whose reads take kSeekMs on average is reported to have seek latency for the next kSeekLatencyLastsMs.
 inline constexpr uint64_t kSeekMs = 2;
 inline constexpr int64_t kSeekLatencyLastsMs = 60'000;
-// A disk reads slowly once its reads have taken kSlowReadMs in this many more samples than they have not. The count
-// starts over after a gap without such a sample. Reads of kVerySlowReadMs are slow up to a higher rate.
+// A sample is slow if its reads take kSlowReadMs on average, at a rate below kHealthyRequestsPerSecond. If they take
+// kVerySlowReadMs, the rate only has to be below kVerySlowReadsPerSecond.
 inline constexpr uint64_t kSlowReadMs = 50, kVerySlowReadMs = 300, kVerySlowReadsPerSecond = 100;
+// A disk reads slowly once it has had this many more slow samples than normal ones. The count restarts after
+// kSlowReadsGapMs without a slow sample.
 inline constexpr int kSlowReadSamples = 10;
 inline constexpr int64_t kSlowReadsGapMs = 15'000;
-// Reads then go elsewhere, so no new evidence comes. After the first time the disk is tried again. Within the second
-// time from then, one slow sample renews the verdict.
+// A disk that reads slowly gets few reads, so there is no new evidence about it. The finding therefore expires after
+// kSlowReadsLastMs. During the following kSlowReadsRenewedMs, a single slow sample renews it.
 inline constexpr int64_t kSlowReadsLastMs = 60'000, kSlowReadsRenewedMs = 600'000;
 
-// The ChainPlanner. A chain begins when a link has had a backlog for kChainAfterMs, and ends when it was idle as long.
+// The ChainPlanner starts a chain when a link has had a backlog of kChainBacklogBytes for kChainAfterMs. It ends the
+// chain after the same time without a backlog.
 inline constexpr uint64_t kChainBacklogBytes = uint64_t{64} << 10;
 inline constexpr int64_t kChainAfterMs = 200;
-inline constexpr uint64_t kChainBytesPerMsMin = 4'000;  // a slower stream stays direct, which shows who is slow
-// It is given up if the tail stands still, or if its rate within a window is less than this share of the direct one.
+// A stream below this rate stays direct, because only direct streams show which replica is slow.
+inline constexpr uint64_t kChainBytesPerMsMin = 4'000;
+// A chain has failed if its tail makes no progress for kChainStallMs, or if its rate over kChainWindowMs is less than
+// kChainRatePercentMin percent of the direct rate.
 inline constexpr int64_t kChainStallMs = 500, kChainWindowMs = 1'000;
 inline constexpr uint64_t kChainRatePercentMin = 110;
-inline constexpr int64_t kChainBackoffFirstMs = 1'000, kChainBackoffLastMs = 64'000;  // then, doubled up to the last
-inline constexpr int64_t kChainDurationMs = 20'000;  // then the direct rate is measured, and the tail chosen, anew
+// The delay after a failed chain. It doubles with each failure, from the first value up to the last.
+inline constexpr int64_t kChainBackoffFirstMs = 1'000, kChainBackoffLastMs = 64'000;
+// A chain ends after this time, so that the direct rate is measured and the tail is chosen again.
+inline constexpr int64_t kChainDurationMs = 20'000;
 
+// The interval at which the RestoreGuard checks whether it must rename its marker file.
 inline constexpr int64_t kMarkerLookMs = 500;
+// The interval at which the primary checks whether a checkpoint is due.
 inline constexpr int64_t kCheckpointLookMs = 500;
-inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this replica to become the term's secondary
+// How long a new link from a primary waits for this replica to become a secondary in that primary's term.
+inline constexpr int64_t kRoleChangeMs = 300;
 
-// Between two attempts, doubled up to the last.
+// The delays before a Peer retries a connection or a heal. Each doubles from the first value up to the last.
 inline constexpr int64_t kRedialFirstMs = 20, kRedialLastMs = 500;
 inline constexpr int64_t kHealRetryFirstMs = 250, kHealRetryLastMs = 30'000;
 
-inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whether a pass is due
+// The interval at which the Verifier checks whether the daily sweep or the monthly verification is due.
+inline constexpr int64_t kVerifyLookMs = 3'600'000;
+// The status lists at most this many of the differences that a verification has found.
 inline constexpr size_t kDifferencesShownMax = 100;
-inline constexpr size_t kEntriesListedMax = 1000,
-                        kEntriesListedBytesMax = size_t{512} << 10;  // of the quarantine, in one answer
+// A reply that lists the quarantine ends after this many entries, or once it has reached this many bytes.
+inline constexpr size_t kEntriesListedMax = 1000, kEntriesListedBytesMax = size_t{512} << 10;
 
-// A walk acts on what it has found after each slice, and stores its cursor more often.
+// The length of one slice of a sweep and of a verification. Repairs start only at the end of a slice.
 inline constexpr int64_t kSweepSliceMs = 2'000, kVerifySliceMs = 600'000;
+// The interval at which the replicas store the position of a pass during a slice.
 inline constexpr int64_t kCursorEveryMs = 1'000;
-inline constexpr uint64_t kBytesPerInode = 4096;    // for the progress of a verification
-inline constexpr unsigned kVerifyTriesMax = 5;      // that fail in a row with the same replicas; then it is given up
-inline constexpr int64_t kSweepRetryFirstMs = 250;  // doubled up to kVerifyLookMs
-inline constexpr int64_t kSweepFailingMs = 8'000;   // a sweep that waits so long for its next try shows in the status
+// The progress estimate of a verification counts each inode as this much data.
+inline constexpr uint64_t kBytesPerInode = 4096;
+// A verification is abandoned after this many failures in a row with the same replicas.
+inline constexpr unsigned kVerifyTriesMax = 5;
+// The delay after the first failure of a sweep. It doubles with each further failure, up to kVerifyLookMs.
+inline constexpr int64_t kSweepRetryFirstMs = 250;
+// The status shows the error of a sweep once that delay has grown beyond this value.
+inline constexpr int64_t kSweepFailingMs = 8'000;
 
-// A request waits while the data of a touched file is compared, up to this size. A larger one is served meanwhile.
+// If another program has modified a file directly in the brick, a read waits until the copies have been compared. A
+// file above this size is served while its data is compared in the background.
 inline constexpr uint64_t kVerifyBeforeUseBytesMax = uint64_t{16} << 20;
-inline constexpr int kVerifyBeforeUseTriesMax =
-    100;  // comparisons that fail, kRoleTickMs apart; then the primary hands over
+// If that comparison fails this many times, kRoleTickMs apart, the primary hands over its role or returns EIO.
+inline constexpr int kVerifyBeforeUseTriesMax = 100;
 
-// Within stable_ms(), a replica hands over so often for one damaged inode. Then that gives EIO.
+// A replica hands over the primary role for one damaged inode at most this many times in Timeouts::stable_ms(). After
+// that, requests for the inode fail with EIO.
 inline constexpr unsigned kHandOversPerInodeMax = 4;
 
 }  // namespace voldfs::replica

@@ -11,30 +11,41 @@
 
 namespace voldfs::replica {
 
+// A link (an authenticated connection) to a secondary that has answered the primary's opening message.
 struct OpenLink {
   std::shared_ptr<Link> link;
+  // The secondary's answer. It says whether the secondary accepts the link, and describes the state of its copy.
   Greeting greeting;
-  InodeKey obstacle{};  // with greeting.has_refused
+  // If `greeting.has_refused` is set, the secondary has refused an update, and this inode conflicted with the update.
+  InodeKey obstacle{};
 
   bool is_accepted() const { return greeting.answer == Greeting::Answer::kAccepted; }
 };
 
-// Makes a primary's links to secondaries, and lets another thread end them. Any thread.
+// Opens links from the primary to its secondaries, and performs the handshake that tells the secondary which term the
+// link belongs to. Each component of the primary that talks to secondaries has its own opener.
+//
+// The threads that use the links block on the network. The opener therefore remembers the links, without owning them,
+// so that another thread can shut them down when a secondary hangs or the term ends. The class is thread-safe.
 class LinkOpener {
  public:
   explicit LinkOpener(Term& term) : term_(term) {}
 
-  // Connects, sends the opening with `rest` behind it, and waits for the greeting. ECANCELED: after cancel().
+  // Connects to `replica`, sends the opening message followed by `rest`, and waits up to Timeouts::stall_ms() for the
+  // greeting. It also succeeds if the secondary declines the link, so check is_accepted(). Fails with ECANCELED after
+  // cancel(), and with EPROTO if the greeting is malformed.
   Result<OpenLink> open(const Id& replica, LinkKind kind, std::span<const std::byte> rest = {});
-  // A kVerify link that this very voter has accepted.
+  // Opens a link for comparing copies. Fails with EHOSTDOWN if the secondary declines it, or if the replica that
+  // answers has another voter id, as it does after its disk was replaced. If `rest` contains encoded items, the link
+  // instead tells the secondary that these items need a heal.
   Result<std::shared_ptr<Link>> open_verification(const Id& voter, std::span<const std::byte> rest = {});
-  // Of this replica and those secondaries.
+  // Returns a ComparisonGroup that consists of this replica and the secondaries in `voters`.
   Result<std::unique_ptr<ComparisonGroup>> open_group(std::span<const Id> voters);
-  // Of the newest link.
+  // Returns the TCP byte counts of the newest link, or zeros if that link no longer exists.
   Transit transit();
-  // Shuts the open links down.
+  // Shuts down all open links, so that the calls that wait on them fail. New links can still be opened.
   void cut();
-  // The same for all later ones too.
+  // Shuts down all open links, and makes every later call of open() fail.
   void cancel();
 
  private:

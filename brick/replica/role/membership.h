@@ -14,19 +14,21 @@
 
 namespace voldfs::replica {
 
-// Keeps the view of a primary consistent with the health of its secondaries and with the volume map. It exists for one
-// term, and closes the CommitTracker when that term is over.
+// Keeps the view of a primary consistent with the health of its secondaries and with the volume map. The view is the
+// state that the replicas of a set agree on, including which of them are in sync. The Primary owns one Membership for
+// its term (its time as the primary). When the term is over, the Membership closes the CommitTracker, which stops all
+// replies to clients.
 //
 // This class provides the thread and the lock, and its parts do the work. At least every kRoleTickMs the thread
 //
 // 1. updates the MemberTable, which has a Peer for each secondary;
 // 2. asks the SlownessMonitor for slow or hung replicas, and resigns if the primary should give up its role;
-// 3. lets the ChainRouter choose the route of the stream;
+// 3. lets the ChainRouter choose the route of the stream of updates;
 // 4. lets the ViewProposer add and remove secondaries, after the ConflictHandler has dealt with refused updates.
 //
 // The thread never accesses the disk, so it can still resign when the disk hangs and blocks all other threads.
 //
-// start() and stop() are for one thread. The other methods may be called on any thread.
+// start() and stop() must be called on one thread. The other methods may be called on any thread.
 class Membership {
  public:
   explicit Membership(Term& term);
@@ -40,14 +42,16 @@ class Membership {
   void stop();
   // Call this when the voter's state or the map has changed.
   void wake() { thread_.notify(); }
-  // Ends all probations, and makes each peer try again at once.
+  // Ends all probations (the delays before a secondary that has failed repeatedly may rejoin), and makes each peer try
+  // again at once.
   void retry_heals();
   // Announces that the voter is about to leave for a repair. That removal does not count toward a probation.
   void expect_removal(const Id& voter);
   // Lowers the number of replicas that must be in sync for the set to serve. The minimum rises again when more replicas
   // are in sync.
   void lower_minimum(uint32_t min_in_sync);
-  // Reports that the scrub has finished, so that the next view does not ask for one.
+  // Reports that the scrub, which restores lost names after a power loss, has finished. The next view does not ask for
+  // one.
   void note_scrubbed();
 
   // Returns the secondaries in the map's order of preference.

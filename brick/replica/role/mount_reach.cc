@@ -11,9 +11,11 @@ namespace voldfs::replica {
 namespace {
 
 constexpr uint64_t kReportHasSteppedDown = 1;
-constexpr int kStepDownsInARowMax = 3;  // other hand-overs, as to a full replica, may bring the role back
+// A limit is needed because other hand-overs, such as one to a full replica, may keep bringing the role back.
+constexpr int kStepDownsInARowMax = 3;
 
-// Mounts on the servers use the replicas' own network, so they follow the role wherever it goes.
+// Counts the hosts that a hand-over might cut off. Mounts on the servers do not count, because they use the replicas'
+// own network and reach any primary.
 size_t hosts_at_stake(const std::map<Id, std::string>& heard, std::span<const AddressList> servers) {
   std::set<std::string> hosts;
   for (const auto& mount : heard) {
@@ -79,7 +81,8 @@ bool MountReach::has_stepped_down(const Id& voter) const {
 std::optional<MountReach::Successor> MountReach::better_reached(std::span<const Id> candidates,
                                                                 const std::map<Id, std::string>& heard,
                                                                 std::span<const AddressList> servers) const {
-  std::set<Id> asking_here;  // whatever they lack, it is not a path to this replica
+  // These mounts reach this replica, so another primary would not help them.
+  std::set<Id> asking_here;
   for (const Searcher& searcher : own_.mounts()) asking_here.insert(searcher.client);
   const size_t served = hosts_at_stake(heard, servers);
   std::optional<Successor> best;
@@ -99,7 +102,8 @@ std::optional<MountReach::Successor> MountReach::better_reached(std::span<const 
     }
     successor.hosts = hosts.size();
     if (successor.hosts <= served) continue;
-    // One host never brings the role back to where it has left, and several do so slowly.
+    // A single host never moves the role back to a replica that has stepped down. Several hosts can, but only after a
+    // delay.
     if (report->has_stepped_down && (successor.hosts == 1 || has_stepped_down_within(timeouts_.stable_ms()))) continue;
     if (best && std::pair(successor.hosts, !report->has_stepped_down) <= std::pair(best->hosts, !has_best_stepped_down))
       continue;

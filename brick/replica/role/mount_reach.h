@@ -13,53 +13,75 @@
 
 namespace voldfs::replica {
 
-// Which mounts reach which replica, by the reports that the replicas send each other. A primary that too few reach
-// *yields* its role (docs/design/views.md). It outlasts the terms. Any thread.
+// Detects that the clients have lost their network path to the primary while they still reach a secondary
+// (docs/design/views.md, "Mounts that do not reach the primary"). The replicas may be connected by a separate storage
+// network, so such a failure causes no election, and the set would stay unavailable.
+//
+// A mount that cannot reach the primary asks every replica where the primary is. Such a mount is called a searcher. The
+// Voter of each replica sends report(), which lists its searchers, along with its heartbeats, and passes the reports of
+// the others to take_report(). The primary calls better_reached() regularly. If a secondary would serve more client
+// hosts, the primary calls step_down_for() and hands over its role.
+//
+// The Replica owns this object, so it remembers earlier step-downs across terms, and uses them to keep the role from
+// moving back and forth. The class is thread-safe.
 class MountReach {
  public:
+  // A secondary that the mounts reach better than the primary.
   struct Successor {
     Id voter;
-    std::vector<Searcher> mounts;  // that reach it, and not this replica
-    size_t hosts = 0;              // of those
+    std::vector<Searcher> mounts;  // The mounts that reach it, but not this replica.
+    size_t hosts = 0;              // The number of different hosts that these mounts run on.
   };
 
-  // `own` outlives this.
+  // `own` lists the mounts that are asking this replica. It must outlive this object.
   MountReach(PrimarySearches& own, const Timeouts& timeouts) : own_(own), timeouts_(timeouts) {}
 
-  // The bytes are in docs/reference/replica-views.md. A malformed report is skipped.
+  // Encodes this replica's report. docs/reference/replica-views.md describes the format.
   std::vector<std::byte> report() const;
+  // Stores the report of the voter `from`, which stays valid for Timeouts::silence_ms. A malformed report is ignored.
   void take_report(const Id& from, std::span<const std::byte> bytes);
 
-  // Whether the mount asks any replica for the primary.
+  // Returns whether the mount with this client id is asking any replica for the primary.
   bool is_searching(const Id& client) const;
+  // Returns whether a stored report of another replica lists any searcher.
   bool is_any_searching_elsewhere() const;
-  // Whether the other replica has yielded lately, or still misses the mounts for which it did.
+  // Returns whether `voter` has recently stepped down because mounts could not reach it, or is still waiting for one of
+  // those mounts to reach it again. Such a replica is a poor choice for the primary role.
   bool has_stepped_down(const Id& voter) const;
 
-  // The first of the candidates that would serve the most hosts, if those are more than it might lose. `heard`: the
-  // addresses of the mounts that this primary serves, by client id. `servers`: the hosts of the volume's bricks.
+  // Returns the candidate that the most cut-off hosts reach, provided that they outnumber the hosts that a hand-over
+  // might cut off. Among equals, it prefers one that has not stepped down, and then the first. It returns no value if
+  // the role should stay, which includes the case that the role has moved too often.
+  //
+  // `heard` maps the client id of each mount that this primary serves to its address. A mount is assumed to reach any
+  // replica if its address is empty, or belongs to one of the volume's `servers`.
   std::optional<Successor> better_reached(std::span<const Id> candidates, const std::map<Id, std::string>& heard,
                                           std::span<const AddressList> servers) const;
+  // Records that this replica is stepping down for the mounts in `successor`. The caller performs the hand-over.
   void step_down_for(Successor successor);
-  // This replica is primary again, and its mounts will show anew whether they reach it.
+  // Call this when the replica becomes the primary. It forgets the mounts for which the replica last stepped down,
+  // because they will search again if they still cannot reach it.
   void begin_term() { own_.miss({}); }
 
  private:
+  // The last report of another replica.
   struct Heard {
     int64_t at_ms = 0;
     bool has_stepped_down = false;
     std::vector<Searcher> searchers{};
   };
 
-  const Heard* fresh_report(const Id& voter) const REQUIRES(mutex_);  // null: there is none
+  // Returns null if the voter has sent no report within Timeouts::silence_ms.
+  const Heard* fresh_report(const Id& voter) const REQUIRES(mutex_);
   bool has_stepped_down_within(int64_t period_ms) const REQUIRES(mutex_);
 
   PrimarySearches& own_;
   const Timeouts timeouts_;
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  std::map<Id, Heard> reports_ GUARDED_BY(mutex_);  // by voter id
+  std::map<Id, Heard> reports_ GUARDED_BY(mutex_);  // The key is the voter id.
   std::optional<int64_t> stepped_down_ms_ GUARDED_BY(mutex_);
-  int step_downs_in_a_row_ GUARDED_BY(mutex_) = 0;  // each within stable_ms() of the one before
+  // Counts the step-downs that each came within Timeouts::stable_ms() of the previous one.
+  int step_downs_in_a_row_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::replica

@@ -41,7 +41,7 @@ void Peer::request_second_heal() {
   wake();
 }
 
-// REQUIRES: it does not stream, and is not awaited
+// REQUIRES: The secondary gets no stream, and replies do not wait for it.
 void Peer::release_deferred() {
   if (!std::exchange(holds_deferred_, false)) return;
   {
@@ -64,7 +64,7 @@ int64_t Peer::attempt() {
     detach();
     if (!term_.commits.follower(own.voter).is_awaited) release_deferred();
   }
-  // A dial to a silent host cannot be cancelled, and would hold up the end of the term.
+  // A connection attempt to an offline server cannot be canceled, and would delay the end of the term.
   const auto is_this = [this](const Id& voter) { return is_same_replica(voter, replica_); };
   const bool is_reachable = std::ranges::any_of(term_.context.voter.state().reachable, is_this);
   auto opened = is_reachable ? opener_.open(replica_, LinkKind::kStream) : fail(EHOSTDOWN);
@@ -77,7 +77,7 @@ int64_t Peer::attempt() {
   const Greeting& greeting = opened->greeting;
   std::optional<Refusal> refusal;
   if (greeting.has_refused != 0) {
-    // An inode that cannot be read is as lost as one that is gone.
+    // An inode that cannot be read counts as lost, like one that is gone.
     const Tree& tree = term_.context.copy.tree();
     auto is_lost = tree.is_lost_or_unlinked(opened->obstacle);
     if (is_lost == false) is_lost = is_in_lost_and_found(tree, opened->obstacle);
@@ -98,10 +98,10 @@ int64_t Peer::attempt() {
     if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) return stream(*opened, *cursor);
   }
   opened->link.reset();
-  // An erased primary cannot heal, so it has to know of the erasure before it removes a replica for a heal.
+  // A primary that has lost its metadata files cannot heal, so it checks them before it removes a replica for a heal.
   if (term_.context.copy.tree().metadata_watch().check_erased()) return next_redial_ms();
   enter(PeerState::Phase::kNeedsHeal);
-  // It is awaited until a stored view excludes it, and not again before it streams.
+  // Replies wait for the secondary until a stored view excludes it, and do not wait for it again until it streams.
   if (term_.commits.follower(voter).is_awaited) return kRedialLastMs;
   release_deferred();
   if (waits_for_provisional()) return kRoleTickMs;
@@ -111,12 +111,14 @@ int64_t Peer::attempt() {
   return may_heal ? try_heal(voter) : next_redial_ms();
 }
 
-// This heal would take the disks from the set's start, and from the sessions that all mounts then open at once.
+// After a provisional heal, other heals wait. They would compete for the disks with the start of the set, and with the
+// sessions that all mounts then open at once.
 bool Peer::waits_for_provisional() const {
   return term_.deferred.is_held() && boottime_ms() - state().phase_began_ms < term_.context.timeouts.stall_ms();
 }
 
-// The rules are those of tests/models/blackout.pml. Only a set that can spare a replica could heal it a second time.
+// Returns whether the heal may be provisional, by the rules of tests/models/blackout.pml. The set must be able to spare
+// a replica, or the second heal could never take place.
 bool Peer::may_defer(const OpenLink& opened) const {
   const View& first = term_.first_view;
   return term_.follows_total_power_loss && first.is_in_sync(opened.link->peer()) && !term_.commits.may_have_served() &&
@@ -124,7 +126,7 @@ bool Peer::may_defer(const OpenLink& opened) const {
          goal_of(*term_.context.directory).data_replicas() > first.min_in_sync;
 }
 
-// The other heal is a long one, and this one is short.
+// Returns whether this heal is short, and has already waited long for another replica's heal.
 bool Peer::may_heal_out_of_turn(Position position) const {
   if (boottime_ms() - state().phase_began_ms < term_.context.timeouts.slow_ms()) return false;
   return term_.commits.flushed() <= position.index + kShortHealRecords;
@@ -146,8 +148,8 @@ int64_t Peer::stream(const OpenLink& opened, ResendBuffer::Cursor cursor) {
   const FollowerState follower = term_.commits.follower(link.peer());
   const bool has_lasted = boottime_ms() - began_ms >= kRedialLastMs;
   if (has_lasted || follower.report.applied > opened.greeting.position.index) redial_ms_ = kRedialFirstMs;
-  // A new secret or another encryption ends all links at once. The set keeps serving, because a replica counts as away
-  // only if the next attempt fails. Replies wait for it either way.
+  // A change of the secret or the encryption closes all links at once. The set keeps serving, because the phase becomes
+  // kAway only if the next attempt fails. Replies wait for the replica either way.
   if (has_lasted && follower.is_awaited) return 0;
   enter(PeerState::Phase::kAway);
   return next_redial_ms();
@@ -160,7 +162,8 @@ void Peer::detach() {
 
 int64_t Peer::try_heal(const Id& voter) {
   LocalCopy& copy = term_.context.copy;
-  if (!term_.is_intact()) return kRedialLastMs;  // the term is about to end
+  // The term is about to end if the primary's copy is not intact.
+  if (!term_.is_intact()) return kRedialLastMs;
   const VoterState votes = term_.context.voter.state();
   CHECK(!term_.lasts_in(votes) || !votes.led->is_in_sync(voter));  // DIRECTION
   const auto opened = opener_.open(replica_, LinkKind::kHeal);
@@ -177,7 +180,7 @@ int64_t Peer::try_heal(const Id& voter) {
   }
   enter(PeerState::Phase::kHealing);
   StreamHealHost host(term_, {voter}, &is_slow_);
-  // A read error halfway would leave the set without any whole copy.
+  // Without a spare copy, a read error halfway through the heal would leave the set without any complete copy.
   const HealOptions options{.may_defer = may_defer(*opened),
                             .reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
   Pacer::Job job(term_.context.directory->pacer(), JobKind::kHeal);

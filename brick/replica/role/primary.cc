@@ -63,7 +63,8 @@ void Primary::drain(const StepDown& step_down) {
   damage_.cancel();
   if (step_down.is_abrupt) term_.sequencer.cut();
   else stop_server();
-  // Whoever lacks records afterwards has had no reply depend on them, and continues from the successor or is healed.
+  // No reply has depended on the records that a secondary still lacks after this wait. That secondary gets them from
+  // the successor, or is healed.
   if (term_.lasts_in(context_.voter.state())) term_.commits.drain(context_.timeouts.silence_ms);
 }
 
@@ -78,7 +79,8 @@ void Primary::stop() {
     server_.reset();
   }
   if (std::exchange(has_stopped_, true)) return;
-  // Only now, so that the successor does not wait for this replica's disk. No heal begins before stop() has returned.
+  // These writes come last, so that the successor does not wait for this replica's disk. No heal starts before stop()
+  // has returned.
   if (const auto lost_conflict = membership_.lost_conflict())
     context_.copy.accept_repair(lost_conflict->items,
                                 "A change did not fit the other copies, and they have prevailed.");
@@ -115,7 +117,8 @@ void Primary::step_down_if_cut_off() {
   request_step_down(step_down);
 }
 
-// A secondary that serves no reads has no evidence about its disk. So if another disk has been slow too, all may be.
+// A secondary that serves no reads has no evidence about its disk. If another disk has been slow too, all of them may
+// be slow, so the role stays.
 void Primary::step_down_if_slow_to_read() {
   if (!context_.disk_meter.load(boottime_ms()).reads_slowly || !is_serving()) return;
   const std::vector<MemberState> members = membership_.members();
@@ -143,7 +146,8 @@ std::optional<StepDown> Primary::due_step_down() const {
     return StepDown{"a secondary is full", full, true};
 
   const Timeouts& timeouts = context_.timeouts;
-  const std::vector<MemberState> members = membership_.members();  // first, so the successor is not of an older view
+  // Read the members first, so that the successor is not chosen from an older view.
+  const std::vector<MemberState> members = membership_.members();
   const Id successor = best_successor();
   if (successor.is_none()) return std::nullopt;
   if (!term_.is_intact()) return StepDown{"its disk has failed", successor, true};
@@ -153,7 +157,7 @@ std::optional<StepDown> Primary::due_step_down() const {
   // The voter learns of a view before the membership does, and the replica that has just joined may be the best.
   const auto is_behind = [&](const MemberState& each) { return !each.is_in_sync && goal.stays(each.peer.replica); };
   if (std::ranges::any_of(members, is_behind)) return std::nullopt;
-  // It may have got the role because the others need its copy of a file.
+  // A leaving primary waits for the repairs, because it may have been given the role for its intact copy of a file.
   if (!goal.stays(context_.self()) && verifier_.has_no_repair_due()) return StepDown{"it leaves the set", successor};
   for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
@@ -190,8 +194,8 @@ std::optional<Primary::StreamPosition> Primary::position_to_read(const InodeKey&
   return StreamPosition{position.term, position.index};
 }
 
-// Reads of metadata bypass the RecordingDisk. EIO alone does not suffice, because a damaged record gives that on every
-// replica.
+// The server calls this after an error, because reads of metadata bypass the RecordingDisk. EIO alone does not prove
+// that the disk has failed, because a damaged record causes EIO on every replica.
 void Primary::check_disk(bool is_corrupt, std::string_view name) {
   const store::RootScope root;
   if (disk_health(context_.directory->dot()) != DiskHealth::kOk) return disk_failed();

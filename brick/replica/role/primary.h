@@ -17,52 +17,74 @@
 
 namespace voldfs::replica {
 
-// Why and how a term ends.
+// Describes why and how a primary gives up its role.
 struct StepDown {
-  const char* reason = "";
-  Id successor{};  // none: whoever wins the election
-  // The successor takes over as after a kill, and runs the requests under way again. Otherwise they finish here first.
+  const char* reason = "";  // A phrase for the log.
+  Id successor{};           // The replica that should take over. If it is none, the election decides.
+  // If true, the stream is cut at once. The successor takes over as after a crash, and runs the unfinished requests
+  // again. If false, those requests finish on this replica first.
   bool is_abrupt = false;
 };
 
-// A replica in the role of primary, for one term: the brick server, over a disk that streams its changes.
-// start(), drain() and stop() are for one thread, in this order; the rest is for any.
+// The primary role of a replica, for one term (the time from its election until it steps down or is deposed). It runs
+// an ordinary BrickServer on top of a RecordingDisk, which turns every change to the files into an update for the
+// secondaries. The server knows about replication only through the ReplicaSet interface, which this class implements.
+// Most importantly, await_commit() holds back a reply until all replicas in sync have applied the preceding updates.
+//
+// The Primary also owns the Membership, which decides which secondaries are in sync, the Verifier, which compares the
+// copies in the background, and the DamageResponse. A new Primary is created for each term, so that none of their state
+// can leak into a later term.
+//
+// The thread of the RoleSwitch creates the Primary and calls start(). It then polls due_step_down(), and finally calls
+// drain(), stop_server() and stop() in this order. The other methods may be called on any thread, unless their comments
+// say otherwise.
 class Primary final : public server::ReplicaSet {
  public:
+  // `elected` is the view with which this replica has won the election. `context` must outlive this object.
   Primary(Context& context, const View& elected);
   ~Primary() override { stop(); }
   Primary(const Primary&) = delete;
   Primary& operator=(const Primary&) = delete;
 
-  // May wait for secondaries, until the term ends or block_replies() is called.
+  // Starts the replication and the brick server, and returns the server, which is valid until stop(). The call may wait
+  // for secondaries. That wait ends when the term ends or block_replies() is called. `elected_ms` is the time of the
+  // election, on the clock of boottime_ms().
   Explained<server::BrickServer*> start(server::BrickServerOptions options, int64_t elected_ms);
+  // Prevents all further replies to clients in this term. It cannot be undone.
   void block_replies() { term_.commits.close(); }
-  // Stops serving, and gives the secondaries what they lack. If abrupt, it does not wait for this replica's disk.
+  // Stops serving, and waits up to Timeouts::silence_ms for the secondaries to apply the remaining updates. An abrupt
+  // step-down does not wait for running requests, because they may hang on this replica's disk.
   void drain(const StepDown& step_down);
   void stop_server() { with_server(&server::BrickServer::stop); }
-  // Afterwards nothing changes the tree.
+  // Stops all threads and destroys the server. After it returns, this object does not change the files any more.
   void stop();
 
-  // Requests the retirement if another replica has been better reached by the mounts for a while. Call it every
-  // kRoleTickMs, on the thread of start().
+  // Requests a step-down if the mounts have reached a secondary better than this replica for Timeouts::cut_off_ms()
+  // (see MountReach). Call it every kRoleTickMs, on the thread that called start().
   void step_down_if_cut_off();
-  // Likewise if this replica's disk has become slow to read, and no secondary's has.
+  // Requests a step-down if this replica's disk reads slowly and no secondary's disk has recently done so. Call it
+  // together with step_down_if_cut_off().
   void step_down_if_slow_to_read();
-  // Nothing: the term should go on.
+  // Returns why the term must end, or no value if it should continue. Besides a requested step-down, the reasons
+  // include a lost term, a failed disk, a full secondary, and the return of the preferred replica.
   std::optional<StepDown> due_step_down() const;
-  // The first request wins.
+  // Blocks replies, and wakes the RoleSwitch so that it ends the term. Only the first request is recorded.
   void request_step_down(const StepDown& step_down);
+  // Returns the secondary that is best suited to take over at once, or none if no secondary could.
   Id best_successor() const { return membership_.best_successor(); }
 
   uint64_t term() const { return term_.first_view.term; }
+  // Returns whether the Sequencer has reported a failure of this replica's disk.
   bool has_failed() const { return term_.sequencer.has_failed(); }
+  // Returns the position in the stream of updates at which this term starts.
   Position first_position() const { return first_position_; }
   const Sequencer& sequencer() const { return term_.sequencer; }
   Membership& membership() { return membership_; }
   Verifier& verifier() { return verifier_; }
-  // Does nothing while there is no server.
+  // Calls `use` with the brick server, which cannot be destroyed during the call. Does nothing if there is no server.
   void with_server(const std::function<void(server::BrickServer&)>& use) const;
 
+  // These methods implement server::ReplicaSet for the threads of the brick server.
   bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<StreamPosition> position_to_read(const InodeKey& inode) override;
@@ -77,10 +99,12 @@ class Primary final : public server::ReplicaSet {
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:
-  // With `assumes_all_follow`, the result is the successor if every mount that is served here can reach it.
+  // Returns the secondary that the mounts reach better, if there is one. If `assumes_all_follow` is set, it assumes
+  // that every mount that this primary serves can also reach that secondary.
   std::optional<MountReach::Successor> better_reached(bool assumes_all_follow) const;
   void disk_failed();
-  // Cuts the stream before a request can note its error in its slot.
+  // Cuts the stream and requests a step-down. The cut keeps the error of a failed request from being replicated, so the
+  // successor runs the request again instead of repeating the error.
   void step_down_abruptly(const char* reason, const Id& successor);
   DamageResponse::Hooks damage_hooks();
   void checkpoint_periodically();
@@ -91,11 +115,14 @@ class Primary final : public server::ReplicaSet {
   Membership membership_;
   DamageResponse damage_;
   RecordingDisk disk_;
-  Verifier verifier_;  // last of these, because its thread uses the others
+  // The verifier must be declared after the members above, because its constructor starts a thread that uses them.
+  Verifier verifier_;
   BackgroundThread checkpoint_thread_;
   bool has_stopped_ = false;
-  int64_t cut_off_since_ms_ = 0, cut_off_seen_ms_ = 0;  // the first and the last of an unbroken row of such looks
-  std::atomic<bool> demands_heal_{false};               // once the term has ended
+  // The first and the last of the consecutive checks in which step_down_if_cut_off() found this replica cut off.
+  int64_t cut_off_since_ms_ = 0, cut_off_seen_ms_ = 0;
+  // Whether stop() must declare this copy inexact, so that the next primary heals it.
+  std::atomic<bool> demands_heal_{false};
 
   mutable Mutex<LockLevel::kLeaf> step_down_mutex_;
   std::optional<StepDown> requested_ GUARDED_BY(step_down_mutex_);

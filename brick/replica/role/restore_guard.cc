@@ -20,7 +20,8 @@ namespace {
 constexpr const char* kMarkerFolder = "marker";
 constexpr const char* kNewMarkerFolder = "marker.new";
 
-// How the name of this marker must begin. Unlike an inode number, a handle does not return with a later file.
+// Returns the prefix that this marker's name must have. Unlike an inode number, a handle is not reused for a later
+// file.
 Result<std::string> marker_prefix(int dir, const std::string& path) {
   alignas(file_handle) std::array<std::byte, sizeof(file_handle) + MAX_HANDLE_SZ> buffer{};
   auto* const handle = reinterpret_cast<file_handle*>(buffer.data());
@@ -53,7 +54,8 @@ void RestoreGuard::watch(std::function<Progress()> progress) {
 Result<void> RestoreGuard::find_marker() {
   const auto names = names_in(folder_, kMarkerFolder);
   if (!names) return names.error().code == ENOENT ? Result<void>() : fail(names.error());
-  if (names->empty()) return fail(ESTALE);  // it was renamed while the backup was made
+  // An empty folder means that the marker was renamed while the backup was being taken.
+  if (names->empty()) return fail(ESTALE);
   for (const std::string& name : *names) {
     marker_ = fmt::format("{}/{}", kMarkerFolder, name);
     const auto prefix = marker_prefix(folder_, marker_);
@@ -63,7 +65,7 @@ Result<void> RestoreGuard::find_marker() {
   return {};
 }
 
-// The folder gets its name last, so that no crash leaves it without a marker.
+// The folder is renamed into place last, so that a crash cannot leave it without a marker.
 Result<void> RestoreGuard::make_marker() {
   if (::mkdirat(folder_, kNewMarkerFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
   const unique_fd dir(::openat(folder_, kNewMarkerFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
@@ -80,7 +82,7 @@ Result<void> RestoreGuard::make_marker() {
   return find_marker();
 }
 
-// Needs no sync, because the old name is as valid as the new one.
+// The rename needs no sync, because the old name is as valid as the new one.
 Result<void> RestoreGuard::rename_marker() {
   std::string next = marker_.substr(0, marker_.find('.') + 1) + Id::random().hex();
   if (::renameat(folder_, marker_.c_str(), folder_, next.c_str()) != 0) return fail_errno();

@@ -30,11 +30,12 @@ void RoleSwitch::wake() {
 }
 
 TreeState RoleSwitch::candidacy() const {
-  const bool stands_back = boottime_ms() < no_candidacy_until_ms_.load() || context_.is_volume_stopping();
+  const bool declines_candidacy = boottime_ms() < no_candidacy_until_ms_.load() || context_.is_volume_stopping();
   const auto leading = primary();
-  const bool has_failed = leading && leading->has_failed();  // until its term has ended, and the journal knows
+  // The journal learns of a failure only when the term has ended, so ask the primary.
+  const bool has_failed = leading && leading->has_failed();
   TreeState state = context_.copy.journal().lasting_state();
-  if (has_failed || is_stopping_.load() || stands_back || !context_.is_disk_ok())
+  if (has_failed || is_stopping_.load() || declines_candidacy || !context_.is_disk_ok())
     state.condition = Condition::kUnusable;
   return state;
 }
@@ -57,7 +58,8 @@ bool RoleSwitch::serves() const {
 void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
   const MutexLock lock(mutex_);
   if (primary_) last_verification_ = primary_->verifier().status();
-  last_verification_.is_running = false;  // the next primary goes on with it
+  // The next primary continues a running verification.
+  last_verification_.is_running = false;
   primary_ = std::move(primary);
   if (primary_ && is_stopping_.load()) primary_->block_replies();
 }
@@ -66,22 +68,23 @@ void RoleSwitch::run(Gateway& gateway) {
   ::pthread_setname_np(::pthread_self(), "role");
   const store::RootScope root;
   uint64_t last_term = 0;
-  bool has_told_rollback = false;
+  bool has_reported_rollback = false;
   for (; !is_stopping_.load(); wakeup_.wait(is_stopping_.load() ? 0 : kRoleTickMs)) {
     const VoterState voter = context_.voter.state();
-    if (voter.was_rolled_back && !std::exchange(has_told_rollback, true))
+    if (voter.was_rolled_back && !std::exchange(has_reported_rollback, true))
       context_.copy.report_damage(
           "/", "The disk was rolled back, as to a snapshot. The other replicas bring it up to date.");
     if (!voter.led || context_.is_volume_stopping()) continue;
-    if (voter.led->term == std::exchange(kept_term_, 0)) context_.voter.resign({});  // the volume was started again
+    // If the term was kept, the volume has been started again, and a new election is needed.
+    if (voter.led->term == std::exchange(kept_term_, 0)) context_.voter.resign({});
     if (voter.led->term == last_term) continue;
     last_term = voter.led->term;
     secondary_.suspend();
     context_.copy.journal().end_provisional();
-    // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
+    // If a sync has failed since the election, the view lacks the new boot id that tells the clients of the loss.
     const Condition condition = context_.copy.journal().state().condition;
-    const bool is_erased =
-        context_.copy.tree().metadata_watch().check_erased();  // The disk's watch may not have looked yet.
+    // The DiskWatch may not have noticed a loss of the metadata files yet.
+    const bool is_erased = context_.copy.tree().metadata_watch().check_erased();
     if (is_erased || condition == Condition::kUnusable || condition < voter.elected_as) context_.voter.resign({});
     else lead(gateway, voter);
     secondary_.resume();
@@ -90,7 +93,6 @@ void RoleSwitch::run(Gateway& gateway) {
   secondary_.suspend();
 }
 
-// One term.
 void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
   ++elections_won_;
   const auto primary = std::make_shared<Primary>(context_, *elected.led);
@@ -108,7 +110,7 @@ void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
     gateway.set_server(nullptr);
     if (companion) companion->ask_to_stop();
   } else if (const auto due = primary->due_step_down()) {
-    step_down = *due;  // such as for damage that the start has met
+    step_down = *due;  // For example, the start has found damage.
   } else {
     spdlog::error("primary_failed reason=\"{}\"", server.error());
     no_candidacy_until_ms_ = boottime_ms() + context_.timeouts.stall_ms();
@@ -117,7 +119,8 @@ void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
   spdlog::info("primary_ends term={} reason=\"{}\" successor={}", primary->term(), step_down.reason,
                step_down.successor.uuid());
   primary->drain(step_down);
-  // Nobody is to take over while the volume stops. A deposed replica may have won the next term already.
+  // No replica should take over while the volume stops. The term is checked because a deposed replica may already have
+  // won the next one.
   if (context_.is_volume_stopping()) kept_term_ = primary->term();
   else if (const auto led = context_.voter.state().led; led && led->term == primary->term() && !is_killed_.load())
     context_.voter.resign(step_down.successor);
@@ -137,12 +140,14 @@ StepDown RoleSwitch::await_step_down(Primary& primary) {
   }
 }
 
-// Otherwise the others would wait for this replica until they find it silent. Its vote may be needed meanwhile.
+// Waits until a view excludes this replica, so that the others need not wait for a timeout after it exits. Its vote may
+// be needed for that view.
 void RoleSwitch::await_removal() {
   const int64_t deadline_ms = boottime_ms() + context_.timeouts.silence_ms;
   for (; boottime_ms() < deadline_ms; wakeup_.wait(kRoleTickMs)) {
     if (context_.is_volume_stopping()) {
-      if (!secondary_.has_link()) return;  // the primary has heard of it, and has sent its last record
+      // The link closes when the primary has learned of the stop and has sent its last record.
+      if (!secondary_.has_link()) return;
       continue;
     }
     const VoterState voter = context_.voter.state();

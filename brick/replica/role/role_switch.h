@@ -12,31 +12,44 @@
 
 namespace voldfs::replica {
 
-// Moves a data replica between the roles of secondary and primary, as its voter wins and loses terms. It has a thread
-// for that. start() and stop() are for one thread, the rest for any.
+// Switches a data replica between the roles of secondary and primary. The Voter runs the elections, and this class acts
+// on their results. When the replica wins a term, the thread of the RoleSwitch suspends the Secondary, creates a
+// Primary, and tells the Gateway to pass clients to the Primary's server. When the term ends, it shuts the Primary down
+// and resumes the Secondary. One thread performs all of these steps, so the two roles never change the files at the
+// same time.
+//
+// The Replica owns one RoleSwitch, unless it is a witness. start() and stop() must be called on one thread, and stop()
+// must precede the destruction. The other methods may be called on any thread.
 class RoleSwitch {
  public:
-  // `wakeup` is what Context::review_role notifies.
+  // `wakeup` is the object that Context::review_role notifies. All arguments must outlive this object.
   RoleSwitch(Context& context, const ReplicaOptions& options, Wakeup& wakeup)
       : context_(context), options_(options), wakeup_(wakeup), secondary_(context) {}
 
+  // Starts the thread. `gateway` must stay valid until stop() has returned.
   void start(Gateway& gateway);
-  // Hands over if it can, and asks to be removed from the view. `is_killed`: tells nobody.
+  // Hands over the primary role if this replica has it, and waits up to Timeouts::silence_ms until the replica has been
+  // removed from the replicas in sync. If `is_killed` is set, it simulates a crash and tells no other replica.
   void stop(bool is_killed);
-  // The voter's state or the map has changed.
+  // Call this when the voter's state or the volume map has changed.
   void wake();
 
-  // What this replica stands for election with. Never blocks.
+  // Returns the state of this replica's copy for an election. The condition is kUnusable if the replica must not be
+  // elected, for example because its disk has failed or it is stopping. The call never waits for the disk.
   TreeState candidacy() const;
   Secondary& secondary() { return secondary_; }
-  std::shared_ptr<Primary> primary() const;  // null: it is none
+  // Returns null unless this replica is the primary.
+  std::shared_ptr<Primary> primary() const;
+  // Returns whether this replica is the primary and currently accepts clients.
   bool serves() const;
-  // Of its last term. That may have ended because the verification found this copy wrong.
+  // Returns the verification status from this replica's last term as the primary. It is kept because a verification
+  // that finds the primary's copy wrong ends the term, and the administrator still needs its result.
   VerificationStatus last_verification() const;
   uint64_t elections_won() const { return elections_won_.load(); }
 
  private:
   void run(Gateway& gateway);
+  // Runs one term as the primary, and returns when the Primary has stopped.
   void lead(Gateway& gateway, const VoterState& elected);
   StepDown await_step_down(Primary& primary);
   void await_removal();
@@ -46,10 +59,13 @@ class RoleSwitch {
   const ReplicaOptions& options_;
   Wakeup& wakeup_;
   Secondary secondary_;
-  uint64_t kept_term_ = 0;  // the thread's; it has ended without a resignation
+  // The term whose Primary was shut down without a resignation because the volume was stopped, or 0. Only the thread
+  // uses it.
+  uint64_t kept_term_ = 0;
   std::atomic<bool> is_stopping_{false}, is_killed_{false}, has_server_{false};
   std::atomic<uint64_t> elections_won_{0};
-  std::atomic<int64_t> no_candidacy_until_ms_{0};  // after its server has failed to start
+  // After its server has failed to start, the replica does not stand for election until this time.
+  std::atomic<int64_t> no_candidacy_until_ms_{0};
 
   mutable Mutex<LockLevel::kRole> mutex_;
   std::shared_ptr<Primary> primary_ GUARDED_BY(mutex_);

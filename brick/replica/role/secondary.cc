@@ -24,7 +24,7 @@ void Secondary::serve(LinkKind kind, Link& link) {
   if (kind == LinkKind::kVerify) return serve_verification(link, *opening, *rest);
 
   if (const auto answer = admit(*opening, &link); answer != Greeting::Answer::kAccepted) {
-    static_cast<void>(greet(link, answer));  // the primary tries again either way
+    static_cast<void>(greet(link, answer));  // The primary tries again either way.
     return;
   }
   serve_writer(kind, link, *opening);
@@ -41,7 +41,8 @@ void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) 
     copy.journal().end_provisional();
   if (kind == LinkKind::kStream) {
     const Follower::Refused* refused = follower_.refused();
-    if (refused != nullptr && refused->term != opening.term) refused = nullptr;  // this primary may not have the update
+    // A refusal from another term is not reported, because this primary may not have that update.
+    if (refused != nullptr && refused->term != opening.term) refused = nullptr;
     if (!greet(link, Greeting::Answer::kAccepted, refused) || !copy.is_exact() || refused != nullptr) return;
     const auto may_follow = [&] {
       return context_.voter.promised() == opening.term && !copy.tree().metadata_watch().is_erased();
@@ -63,7 +64,8 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
   if (is_accepted && !suspects.empty()) {
     const auto items = decode_items(suspects);
     if (!items) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
-    if (link.features() & kLinkRepair) context_.copy.journal().demand_heal({});  // they are marked
+    // With kLinkRepair, the primary has already marked the inodes.
+    if (link.features() & kLinkRepair) context_.copy.journal().demand_heal({});
     else context_.copy.accept_repair(*items, kOutvotedReason);
   }
   if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
@@ -72,7 +74,8 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
     spdlog::info("verification_failed reason=\"{}\"", verified.error());
 }
 
-// A position of the term names one history, so the buffer that has it continues the tail's.
+// Within a term, a position identifies one history. If this replica's buffer contains the tail's position, the records
+// after it are the ones that the tail needs.
 void Secondary::serve_relay(Link& link, const Opening& opening, std::span<const std::byte> rest) {
   const auto position = whole_struct<Position>(rest);
   if (!position) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
@@ -87,7 +90,7 @@ bool Secondary::follows(const Opening& opening) const {
          context_.voter.promised() == opening.term;
 }
 
-// An accepted `writer` is the only one until serve() gives its place up.
+// An accepted `writer` remains the only writer until serve() clears writer_.
 Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
   using Answer = Greeting::Answer;
   if (follower_.is_stopping() || !context_.disk.is_ok() || boottime_ms() < context_.unavailable_until_ms.load())
@@ -102,8 +105,8 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
     if (own <= newest_) return Answer::kOtherTerm;
     newest_ = own;
     if (writer_ != nullptr) writer_->shut_down();
-    const std::chrono::milliseconds timeouts(context_.timeouts.silence_ms);
-    if (!changed_.wait_for(lock, timeouts, [this]() REQUIRES(mutex_) { return writer_ == nullptr; }))
+    const std::chrono::milliseconds timeout(context_.timeouts.silence_ms);
+    if (!changed_.wait_for(lock, timeout, [this]() REQUIRES(mutex_) { return writer_ == nullptr; }))
       return Answer::kUnavailable;
     if (own != newest_ || !follows(opening)) return Answer::kOtherTerm;
   }

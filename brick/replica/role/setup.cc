@@ -35,7 +35,7 @@ unique_fd open_folder(int dir, const std::string& path) {
   return unique_fd(::openat(dir, path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 }
 
-// Nothing: it is no brick.
+// Returns no value if the directory is not a brick.
 Explained<std::optional<store::Identity>> identity_at(const std::string& path) {
   const unique_fd dot = open_folder(AT_FDCWD, path + "/.voldfs");
   if (dot) return store::read_identity(dot.get(), path);
@@ -51,7 +51,7 @@ struct Listed {
   std::vector<ReplicaEntry> set;
 };
 
-// The replica of the given map that the options mean.
+// Finds the replica that the options refer to in the volume map.
 Explained<Listed> find_replica(const store::StoreOptions& options) {
   if (options.map_file.empty()) return explain("A replica is made from a volume map: give --map=FILE.");
   const auto text = read_text_file(options.map_file, kSmallJson.size_max);
@@ -65,7 +65,8 @@ Explained<Listed> find_replica(const store::StoreOptions& options) {
   return Listed{place->brick->id, *place->replica, map->volume, place->brick->replicas};
 }
 
-// Whether a replica that answers knows a view. A secret that cannot be read is reported when the replica is made.
+// Returns whether any replica that responds has a view. An unreadable secret is reported later, when the replica is
+// created.
 bool has_set_begun(const store::StoreOptions& options, const Listed& listed) {
   constexpr uint32_t kAskSetMs = 2'000;
   const auto secret = read_secret_text(options.map_file + ".secret");
@@ -85,7 +86,7 @@ bool has_set_begun(const store::StoreOptions& options, const Listed& listed) {
   });
 }
 
-// A brick that has served may hold files outside of its tree.
+// A brick that has been in use may also contain parked files and snapshots, which are stored in .voldfs.
 bool may_have_data(const std::string& path) {
   const auto has = [&](const char* folder, const auto& is_data) {
     const auto names = names_in(AT_FDCWD, (path + "/.voldfs/" + folder).c_str());
@@ -125,7 +126,7 @@ Result<void> make_replica(store::BrickDirectory& directory, const ReplicaEntry& 
     if (auto made = Journal::create(folder.get(), is_first); !made) return made;
     if (auto made = SweepSchedule::create(folder.get()); !made) return made;
   }
-  // With the host's boot id, the sessions of a plain brick go on.
+  // The first view gets the server's boot id, so that the sessions of a converted plain brick stay valid.
   if (auto made = Voter::create(folder.get(), identity.replica, is_first, store::boot_of(directory.root(), boot));
       !made)
     return made;
@@ -206,7 +207,7 @@ Explained<bool> prepare_directory(const store::StoreOptions& options) {
   const store::RootScope root;
   const auto identity = identity_at(options.path);
   if (!identity) return explain(identity.error());
-  // If the map is bad, the plain brick says so.
+  // If the map is invalid, the directory is treated as a plain brick, whose start reports the error.
   if (!*identity || (*identity)->replica.is_none()) return options.init && find_replica(options).has_value();
   const auto directory = store::BrickDirectory::open(options);
   if (!directory) return explain(directory.error());

@@ -7,7 +7,7 @@
 
 namespace voldfs::replica {
 
-// A position names one tree only while the primary's copy is exact.
+// A position identifies the state of the files only while the primary's copy is exact.
 std::optional<Position> StreamHealHost::freeze() {
   const Position position = term_.sequencer.freeze();
   is_frozen_ = true;
@@ -21,10 +21,12 @@ void StreamHealHost::thaw() {
   is_frozen_ = false;
 }
 
-// In this order, each request either comes after the ranges, or is seen here.
+// The ranges are registered before the second check. Each request therefore either sees the ranges, or is detected by
+// that check.
 bool StreamHealHost::defer(const DeferredRanges::Files& files) {
   CHECK(term_.follows_total_power_loss && term_.first_view.is_in_sync(targets_.front()));  // NEW_BOOT, WAS_IN_SYNC
-  if (term_.commits.may_have_served()) return false;  // or ranges that are struck off would return
+  // Without this first check, ranges that have already been marked as done would be registered again.
+  if (term_.commits.may_have_served()) return false;
   term_.deferred.hold(files);
   has_deferred_ = !term_.commits.may_have_served();  // NOT_SERVED
   if (!has_deferred_) term_.deferred.release();
@@ -34,7 +36,8 @@ bool StreamHealHost::defer(const DeferredRanges::Files& files) {
 void StreamHealHost::pace() {
   if (job_ == nullptr || is_frozen_.load()) return;
   job_->set_progress(progress_->done());
-  static_cast<void>(job_->pace([this] { return !term_.commits.is_closed(); }));  // then its link fails
+  // The result can be ignored, because the heal's link fails when the term ends.
+  static_cast<void>(job_->pace([this] { return !term_.commits.is_closed(); }));
 }
 
 void StreamHealHost::follow(Position position) {
@@ -50,7 +53,8 @@ bool StreamHealHost::await_applied() {
   return term_.commits.drain(term_.context.timeouts.silence_ms) && are_all_awaited();
 }
 
-// A slow disk may take long. But a target without a stream may be waiting for the very heal that compares.
+// There is no timeout, because a slow disk may take long. But a target without a stream is not waited for, because it
+// may itself be waiting for the heal that runs this comparison.
 bool StreamHealHost::catch_up() {
   const uint64_t index = settled_position().index;
   for (const Id& target : targets_) {

@@ -12,8 +12,12 @@ namespace voldfs::replica {
 
 class DamageResponse;
 
-// What the parts of a primary share during one term. Every member is for any thread.
+// The state that the components of a Primary share during one term, which is the period from a replica's election until
+// it gives up the primary role. The Primary owns the Term, and passes a reference to each component, so that the
+// components need not know the Primary. State that must outlast the term is in the Context. Every member may be used on
+// any thread.
 struct Term {
+  // The Sequencer calls `disk_failed` when the primary's disk fails. `response` need not be constructed yet.
   Term(Context& shared, View elected, std::function<void()> disk_failed, DamageResponse& response)
       : context(shared),
         first_view(std::move(elected)),
@@ -23,27 +27,33 @@ struct Term {
     commits.set_awaited(first_view, {});
   }
 
-  // Whether the voter still leads in this term.
+  // Returns whether, according to `state`, this replica is still the primary of this term.
   bool lasts_in(const VoterState& state) const { return state.led && state.led->term == first_view.term; }
 
-  // Whether others may be healed from this copy.
+  // Returns whether the primary's copy matches the stream and its disk works, so that others may be healed from it.
   bool is_intact() const { return !sequencer.has_failed() && context.copy.is_exact() && context.is_disk_ok(); }
 
   Context& context;
+  // The view with which this replica was elected. The Voter has the later views.
   const View first_view;
-  // No replica had kept its cache, so the view has a new boot id, and only what was synced is promised.
+  // Whether this replica was elected although it had lost its page cache, which means that no available replica had
+  // kept its own. The view then has a new boot id, and only the changes that had been synced are guaranteed to exist.
   const bool follows_total_power_loss =
       context.copy.journal().state().condition == Condition::kLostCache && !context.copy.journal().has_failed_sync();
-  CommitTracker commits;
-  Sequencer sequencer;
-  DeferredRanges deferred;
+  CommitTracker commits;    // Holds back replies until the secondaries have applied the updates.
+  Sequencer sequencer;      // Puts the primary's changes in order, and appends them to the stream.
+  DeferredRanges deferred;  // The file data whose comparison a heal has postponed after a total power loss.
   DamageResponse& damage;
-  // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
-  // that takes long.
+  // A Peer holds this lock while it heals a secondary that has a complete copy. A copy is unusable during its heal, so
+  // such secondaries take turns. A short heal may proceed without the lock if it has waited too long.
   Mutex<LockLevel::kHealTurn> healing;
-  std::atomic<bool> needs_comparison{false};  // from a touched or suspected inode until the verifier is idle
-  std::atomic<uint64_t> attempts{0};          // Opening::attempt
-  std::atomic<uint64_t> client_bytes{0};      // over TCP, since the membership last looked
+  // Set when an inode is suspected or a sweep is requested, and cleared when the Verifier is idle. While it is set, a
+  // replica that is being removed from the set stays, because it may have the only intact copy of a file.
+  std::atomic<bool> needs_comparison{false};
+  // Counts the links that the primary has opened, so that a secondary can tell which is the newest (Opening::attempt).
+  std::atomic<uint64_t> attempts{0};
+  // The bytes exchanged with clients over TCP since the SlownessMonitor last reset this counter.
+  std::atomic<uint64_t> client_bytes{0};
   UploadMeter uploads;
 };
 

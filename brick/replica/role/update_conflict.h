@@ -7,35 +7,45 @@
 #include "brick/base/id.h"
 #include "brick/replica/view/position.h"
 
-// Who is right when a secondary refuses an update, because its copy does not fit (docs/design/damage.md). No I/O.
+// A secondary refuses an update from the primary if the update does not fit its copy, for example because a name leads
+// to a different inode there. One of the two copies is then damaged, and it may be the primary's. resolve_conflict()
+// decides which side is wrong (docs/design/damage.md, "A refused update"). It is a pure function. The ConflictHandler
+// collects its input and acts on its result.
 namespace voldfs::replica {
 
+// The reason that a replica stores in its quarantine for a copy that has lost a comparison.
 inline constexpr const char* kOutvotedReason =
     "A verification found that this copy differs from the one that prevailed.";
 
+// Describes the refusal of one secondary.
 struct Refusal {
-  Position position;  // of the secondary, which has refused the next record
-  bool is_proven =
-      false;  // the primary has lost the inode that is in the update's way, or a digest confirms the refuser
+  // The secondary's position in the stream. It has refused the record that follows.
+  Position position;
+  // Whether there is proof that the secondary is right. Either the primary has lost the inode that conflicts with the
+  // update, or a stored digest confirms the secondary's copy.
+  bool is_proven = false;
 };
 
-// A secondary that is in sync.
+// What one secondary in sync has done with the update. Applying the update is a vote for the primary.
 struct ConflictVote {
   Id voter;
   std::optional<Refusal> refusal{};
-  uint64_t applied = 0;   // index
-  bool abstains = false;  // it has failed, or needs a heal for another reason
+  uint64_t applied = 0;   // The index of the last record that it has applied.
+  bool abstains = false;  // It has failed or needs a heal, so the decision does not wait for its vote.
 };
 
 struct ConflictOutcome {
+  // The side whose copy counts as damaged. It is kUndecided while a secondary has yet to apply or refuse the update.
   enum class Loser : uint8_t { kUndecided, kRefusers, kPrimary };
 
   Loser loser = Loser::kUndecided;
-  Position position{};  // of the refusers that it is about: those that are furthest behind
-  Id successor{};       // one of them
+  Position position{};  // The position of the earliest refusal. The outcome applies only to that update.
+  Id successor{};       // A secondary that has refused it. It takes over if the primary has lost.
 };
 
-// Nothing: nobody has refused.
+// Decides the earliest conflict among `votes`, or returns no value if no secondary has refused an update. The primary
+// loses if a refusal is proven, or if more replicas have refused the update than have applied it. The primary counts as
+// one that has applied it, and wins a tie.
 std::optional<ConflictOutcome> resolve_conflict(std::span<const ConflictVote> votes);
 
 }  // namespace voldfs::replica

@@ -9,7 +9,12 @@
 
 namespace voldfs::replica {
 
-// How much the mounts of each host have sent to the primary lately. Any thread.
+// Measures how much data the mounts on each host have recently sent to the primary. When the primary routes its stream
+// through one secondary to the other (see ChainPlanner), it picks the secondary whose server is sending less, because
+// that server has more bandwidth left for forwarding.
+//
+// The threads of the brick server call add(), and the ChainRouter calls decay() and bytes_from(). The counts decay
+// exponentially, so they are useful only for comparing hosts. The class is thread-safe.
 class UploadMeter {
  public:
   void add(const std::string& address, uint64_t bytes) {
@@ -17,14 +22,14 @@ class UploadMeter {
     bytes_[address] += bytes;
   }
 
-  // Called every kRoleTickMs, it halves all figures in half a second.
+  // Reduces all counts by an eighth. If it is called every kRoleTickMs, the counts halve in about half a second.
   void decay() {
     const MutexLock lock(mutex_);
     for (auto& [address, bytes] : bytes_) bytes = bytes / 8 * 7;
     std::erase_if(bytes_, [](const auto& each) { return each.second == 0; });
   }
 
-  // `host`: an address literal in any spelling.
+  // Returns the count for `host`, which is an IP address in any notation. Returns 0 if it cannot be parsed.
   uint64_t bytes_from(const std::string& host) const {
     const AddressList wanted = AddressList::parse(host).value_or(AddressList());
     const MutexLock lock(mutex_);

@@ -8,15 +8,17 @@
 
 namespace voldfs::replica {
 
-// Runs the background comparisons of a primary, which find copies that have been damaged without any error being
-// reported. It exists for one term, and its thread decides what to compare next:
+// Runs the background comparisons on the primary of a replica set. They compare the replicas' copies of each inode, and
+// find copies that have been damaged without any error being reported. The Primary owns one Verifier for its term (its
+// time as the primary). The Verifier's thread decides what to compare next:
 //
-// - Suspected inodes are compared soon, and marked inodes whenever the replicas in sync change (see Sweeper).
-// - A sweep compares all metadata whenever a replica needs that, and once a day (see Sweeper).
+// - Inodes that were passed to suspect() are compared soon. Inodes that are marked as damaged on some replica are
+//   compared whenever the replicas in sync change (see Sweeper).
+// - A sweep compares all metadata after a replica has started, on request, and once a day (see Sweeper).
 // - A verification compares all data every month and on request (see FullVerification). A requested verification gets
-//   its first slice at once. After that it runs whenever there is nothing else to do.
+//   its first time slice at once. After that it runs whenever there is nothing else to do.
 //
-// The BatchComparer performs the comparisons, and passes the differences to the DamageResponse.
+// The BatchComparer performs the comparisons, and passes the differences to the DamageResponse, which repairs them.
 //
 // All methods but stop() may be called on any thread, and none of them waits for a comparison.
 class Verifier {

@@ -20,7 +20,7 @@ Health health_in(const SetFacts& facts, const View& view, const Id& voter) {
   return found == facts.health.end() ? Health::kFailed : found->second;
 }
 
-// A new disk takes the place of the old one.
+// A replica whose disk was replaced has a new voter id, which takes the place of the old one.
 void add_voter(View& next, const Id& voter) {
   if (next.is_voter(voter)) return;
   const auto is_replaced = [&](const Id& other) { return other != voter && is_same_replica(other, voter); };
@@ -40,7 +40,7 @@ void plan_additions(View& next, const SetGoal& goal, const SetFacts& facts) {
     if (goal.stays(voter) && goal.find(voter)->is_witness) add_voter(next, voter);
 }
 
-// A replica that has failed stays electable while the set could not serve without it anyway.
+// A failed replica stays in sync, and so can still be elected, if the set could not serve without it anyway.
 void plan_removals(View& next, const SetFacts& facts) {
   std::erase_if(next.in_sync, [&](const Id& voter) { return health_in(facts, next, voter) == Health::kNeedsHeal; });
   for (const Id& voter : std::vector(next.in_sync))
@@ -48,7 +48,8 @@ void plan_removals(View& next, const SetFacts& facts) {
       std::erase(next.in_sync, voter);
 }
 
-// A current copy is given up only for another one, and a vote only if the rest can go on without it.
+// Removes leaving replicas. One that is in sync goes only when all remaining data replicas are current. One that
+// responds goes only if a majority of the remaining voters respond too.
 void plan_departures(View& next, const SetGoal& goal, const SetFacts& facts) {
   const auto answers = [&](const Id& voter) {
     return voter == next.primary || std::ranges::count(facts.reachable, voter) != 0;

@@ -9,7 +9,9 @@
 namespace voldfs::replica {
 
 // Decides which secondaries join and leave the replicas in sync, and proposes the resulting views to the Voter
-// (docs/design/views.md). It collects the facts about the members, and plan_view() computes the view from them.
+// (docs/design/views.md). A view is the state that the replicas of a set agree on, and takes effect once a quorum has
+// stored it. The proposer runs on the primary. It collects the facts about the secondaries, and plan_view() computes
+// the view from them.
 //
 // A replica in sync must have every acknowledged change. The proposer therefore makes replies wait for a secondary
 // before it proposes to add it, and lets them wait for a leaving secondary until a quorum has stored the view without

@@ -9,30 +9,42 @@
 
 namespace voldfs::replica {
 
-// One slice of a comparison of the whole tree. It paces the panel, and has all replicas store how far it has come. One
-// thread.
+// Controls one slice of a walk, which is a comparison of all inodes on the replicas in the order of their keys. A walk
+// can take days, so it is divided into slices of limited duration, between which the primary starts repairs and does
+// more urgent work. The slice throttles the ComparisonGroup, decides when to stop, and makes all replicas store the
+// position, so that another primary can resume the walk.
+//
+// BatchComparer::walk() creates a WalkSlice on the stack. Until is_over() returns true, it passes scope() to verify(),
+// marks the copies that differ, and calls advance(). The class is not thread-safe.
 class WalkSlice {
  public:
+  // Describes the slice.
   struct Plan {
-    Pacer::Job& job;
+    Pacer::Job& job;  // Throttles the walk in favor of the clients, and reports its progress.
     Depth depth = Depth::kMetadata;
+    // The slice starts at `from`. The whole walk ends before the key `limit`.
     WalkCursor from{};
     InodeKey limit{};
-    Pass Passes::*pass = nullptr;  // that it belongs to; null: a sweep
+    // Selects the stored pass that the slice belongs to. It is null for a metadata sweep, which has no Pass.
+    Pass Passes::*pass = nullptr;
+    // After this time, the slice ends as soon as the current inode is finished.
     int64_t length_ms = 0;
+    // If this returns true, the slice ends at once, even in the middle of a file.
     std::function<bool()> is_interrupted{};
-    std::function<double(const InodeKey&)> done_at{};  // from 0 to 1
+    // Returns the fraction of the walk, from 0 to 1, that is done when it has reached the given key.
+    std::function<double(const InodeKey&)> done_at{};
   };
 
-  // All outlive it.
+  // `group`, `schedule`, `progress` and `plan.job` must outlive this object.
   WalkSlice(ComparisonGroup& group, SweepSchedule& schedule, VerifyProgress& progress, Plan plan);
   ~WalkSlice() { group_.set_pacing({}); }
   WalkSlice(const WalkSlice&) = delete;
   WalkSlice& operator=(const WalkSlice&) = delete;
 
-  // For the next comparison. It is valid while the walk lives.
+  // Returns the scope for the next call of verify(). It refers to this object, and must not outlive it.
   VerifyScope scope();
-  // That has come to `end`, and what it has found is marked.
+  // Records on all replicas that the inodes before `end` have been compared. Call it only after the differences have
+  // been marked, because a resumed walk will not find them again.
   Result<void> advance(const InodeKey& end);
   bool is_over() const { return is_over_ || at_.key == kEndOfKeys; }
 
@@ -46,9 +58,9 @@ class WalkSlice {
   const Plan plan_;
   const int64_t began_ms_;
   int64_t stored_ms_;
-  InodeKey swept_;
+  InodeKey swept_;  // The replicas have been told that the inodes before this key are done.
   WalkCursor at_;
-  Result<void> stored_;
+  Result<void> stored_;  // The result of the last attempt to store the position during a comparison.
   bool is_over_ = false;
 };
 

@@ -20,7 +20,7 @@ ComparisonGroup::ComparisonGroup(const ComparedCopy& own, const Id& self, std::v
   }
 }
 
-// This only spares the other ends a warning.
+// Sending kFinish only keeps the secondaries from logging a failure.
 ComparisonGroup::~ComparisonGroup() {
   for (HealChannel& channel : channels_)
     if (channel.failure().empty() && channel.send(HealMessage::kFinish, {})) static_cast<void>(channel.receive_reply());
@@ -40,7 +40,7 @@ std::string ComparisonGroup::explain_failure(Error error) const {
   return "The verification cannot go on: " + std::generic_category().message(error.code) + ".";
 }
 
-// Nothing: it is not asked.
+// Returns the message type to send to the replica, or no value if its release does not know the request.
 std::optional<HealMessage> ComparisonGroup::as_known_to(size_t replica, HealMessage type) const {
   if (type == HealMessage::kProbes) return type;
   if (type == HealMessage::kPacedProbes) return knows(replica, kLinkPasses) ? type : HealMessage::kProbes;
@@ -50,7 +50,7 @@ std::optional<HealMessage> ComparisonGroup::as_known_to(size_t replica, HealMess
   return knows(replica, feature) ? std::optional(type) : std::nullopt;
 }
 
-// A walk that is to end finishes its request without rests.
+// A walk that has been interrupted finishes its request without further pauses.
 void ComparisonGroup::rest() {
   if (pacing_.job != nullptr && !pacing_.job->pace(pacing_.goes_on)) pacing_ = {};
 }
@@ -74,7 +74,7 @@ Result<void> ComparisonGroup::ask(HealMessage type, const VarintWriter& request,
     if (take) take(replica, reader);
     if (!reader.is_complete()) return fail(EPROTO);
   }
-  // The wait for the secondaries includes their own rests.
+  // The time spent waiting for the secondaries includes their own pauses, so it must not count as work.
   if (pacing_.job != nullptr && supports_passes()) pacing_.job->resume();
   return {};
 }
@@ -114,15 +114,15 @@ Result<std::vector<ComparisonGroup::Listing>> ComparisonGroup::read_names(const 
 }
 
 Result<uint64_t> ComparisonGroup::exchange_passes(const Passes& passes) {
-  uint64_t owed = 0;
+  uint64_t keys_left = 0;
   const auto take = [&](size_t, VarintReader& reply) {
     std::span<const std::byte> bytes = reply.blob();
     if (Passes theirs; encoding::take(bytes, theirs)) own_sweeps_.merge(theirs);
     else reply.reject();
-    owed = std::max(owed, reply.number());
+    keys_left = std::max(keys_left, reply.number());
   };
   return ask(HealMessage::kPasses, VarintWriter().blob(std::as_bytes(std::span(&passes, 1))), take).map([&] {
-    return owed;
+    return keys_left;
   });
 }
 

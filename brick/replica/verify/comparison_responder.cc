@@ -24,7 +24,8 @@
 namespace voldfs::replica {
 namespace {
 
-// A ctime lies between the coarse clock and the fine one. Returns the fine time, once the coarse one has passed it.
+// The kernel takes a ctime from somewhere between the coarse clock and the fine clock. This function reads the fine
+// clock, and returns that time once the coarse clock has passed it.
 Timestamp pass_clock_tick() {
   timespec fine{}, tick{}, coarse{};
   ::clock_gettime(CLOCK_REALTIME, &fine);
@@ -35,7 +36,7 @@ Timestamp pass_clock_tick() {
   return std::min(Timestamp{fine.tv_sec, fine.tv_nsec}, Timestamp{coarse.tv_sec, coarse.tv_nsec});
 }
 
-// Nothing: the inode is gone, or cannot be read.
+// Returns no value if the inode is gone or cannot be read.
 Result<std::optional<struct stat>> stat_by_key(const Tree& tree, const InodeKey& key) {
   const auto fd = tree.open_inode(key, O_PATH);
   struct stat status {};
@@ -51,7 +52,8 @@ Result<void> serve_group(ComparisonResponder responder, HealChannel& channel, Pa
   std::optional<Pacer::Job> job;
   const auto rest = [&] {
     if (!job) job.emplace(pacer, JobKind::kVerification);
-    static_cast<void>(job->pace({}));  // nothing ends its rest
+    // Without a callback, the pause cannot be interrupted.
+    static_cast<void>(job->pace({}));
   };
   for (;;) {
     const auto request = channel.receive();
@@ -177,7 +179,8 @@ Result<void> ComparisonResponder::confirm(VarintReader& request) {
     if (!found) return fail(found.error());
     const std::optional<struct stat>& status = *found;
     if (!status) continue;
-    // The digests are of one state only if the inode has not changed since they were begun. Some disks count seconds.
+    // The digests describe a single state only if the inode has not changed since the survey. Some file systems store
+    // only whole seconds.
     const Timestamp ctime = ctime_in(*status);
     const bool is_unchanged = ctime.nanoseconds == 0 ? ctime.seconds < surveyed_.seconds : ctime < surveyed_;
     note.ctime_ns = DigestTable::in_ns(ctime);
@@ -196,7 +199,8 @@ Result<void> ComparisonResponder::mark_verified(VarintReader& request) {
   return {};
 }
 
-// On a full disk the marks hold until the process ends, and the next one begins with a sweep.
+// If the disk is full, the marks last only until the process exits. The next process starts with a sweep, which finds
+// the damage again.
 Result<void> ComparisonResponder::mark(VarintReader& request) {
   std::set<InodeKey> intact;
   Result<void> saved;

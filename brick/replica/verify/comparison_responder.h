@@ -13,7 +13,8 @@ namespace voldfs::replica {
 
 class ChangeLog;
 
-// The parts of a replica that a comparison reaches.
+// References to the parts of a replica that a comparison of copies uses: its files, its record of damaged inodes, the
+// progress of its sweeps, and its log of recent changes.
 struct ComparedCopy {
   Tree& tree;
   Quarantine& quarantine;
@@ -21,12 +22,19 @@ struct ComparedCopy {
   ChangeLog& changes;
 };
 
-// Answers the requests of a ComparisonGroup for one replica, also for the primary itself. One thread.
+// Performs one replica's part of a comparison of copies. The primary sends requests through a ComparisonGroup, and the
+// responder carries them out on the local disk. It computes digests, reports evidence and the progress of sweeps, and
+// stores digests and damage marks. The methods of ComparisonGroup describe the requests.
+//
+// On a secondary, serve_comparison() creates a responder for each link. The group also has one for the primary's own
+// copy, so that the same code examines every copy. The class is not thread-safe.
 class ComparisonResponder {
  public:
+  // `link_features` contains the kLink flags of the connection, which determine the format of the replies.
   ComparisonResponder(const ComparedCopy& copy, uint64_t link_features) : copy_(copy), link_features_(link_features) {}
 
-  // `rest` is called between the reads of a paced request, and may be empty. EPROTO: the request is malformed.
+  // Carries out one request, and returns the encoded reply. Fails with EPROTO if the request is malformed or unknown.
+  // During a throttled request, it calls `rest` between disk reads, so that the caller can pause. `rest` may be empty.
   Result<VarintWriter> answer(HealMessage type, std::span<const std::byte> payload, const std::function<void()>& rest);
 
  private:
@@ -41,13 +49,17 @@ class ComparisonResponder {
 
   const ComparedCopy copy_;
   const uint64_t link_features_;
-  Timestamp surveyed_;  // every later change gives its inode a later ctime
+  // The time of the last survey. Any change after the survey gives its inode a ctime that is not before this time.
+  Timestamp surveyed_;
 };
 
-// Compares the inode with its stored digests. Without `with_content` that reads no data and no entries.
+// Checks the local copy of an inode against the digests that were stored when all copies last matched. Returns kUnknown
+// if there are none, if the inode has changed since, or if it cannot be read. Unless `with_content` is set, it checks
+// only the attributes, and reads no data or directory entries.
 Result<DigestCheck> check_stored_digests(const ComparedCopy& copy, const InodeKey& key, bool with_content);
 
-// At a secondary: serves a kVerify link until the primary finishes.
+// Answers the primary's requests on a kVerify link, at low I/O priority, until the primary finishes or the link fails.
+// A secondary calls it on the thread that serves the link.
 Explained<void> serve_comparison(const ComparedCopy& copy, Link& link, Pacer& pacer);
 
 }  // namespace voldfs::replica

@@ -10,17 +10,17 @@
 namespace voldfs::replica {
 namespace {
 
-using Rank = std::array<int64_t, static_cast<size_t>(Criterion::kCount) + 1>;  // by Criterion
+using Rank = std::array<int64_t, static_cast<size_t>(Criterion::kCount) + 1>;  // It is indexed by Criterion.
 
 Rank rank_of(uint64_t digest, const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
              const Id& source) {
-  // A copy repeats the damage of its origin. It is a vote of its own only against that origin.
+  // A healed copy repeats any damage of its origin, so it counts as a vote only if it differs from that origin.
   const auto is_own_vote = [&](const Evidence& evidence) {
     for (size_t i = 0; i < voters.size(); ++i)
       if (DigestTable::origin_of(voters[i]) == evidence.origin) return mismatch.readings[i].digest != digest;
     return evidence.origin == 0;
   };
-  bool is_unmarked = false, is_refuted = false, is_confirmed = false, is_chosen = false;
+  bool is_unmarked = false, has_digest_mismatch = false, is_confirmed = false, is_chosen = false;
   int64_t copies = 0, unmodified = 0, votes = 0, entries = 0;
   for (size_t i = 0; i < voters.size(); ++i) {
     const Reading& reading = mismatch.readings[i];
@@ -33,11 +33,11 @@ Rank rank_of(uint64_t digest, const Mismatch& mismatch, const Difference& differ
     votes += is_own_vote(evidence) ? 1 : 0;
     entries = static_cast<int64_t>(reading.weight) * (difference.path() == "/lost+found" ? -1 : 1);
     is_unmarked |= evidence.mark < Mark::kDamaged;
-    is_refuted |= evidence.digest_check == DigestCheck::kMismatch;
+    has_digest_mismatch |= evidence.digest_check == DigestCheck::kMismatch;
     is_confirmed |= evidence.digest_check == DigestCheck::kMatch;
     is_chosen |= is_same_replica(voters[i], source);
   }
-  return {is_unmarked && (is_confirmed || !is_refuted),
+  return {is_unmarked && (is_confirmed || !has_digest_mismatch),
           unmodified != 0,
           std::max<int64_t>(votes, 1),
           is_confirmed,
@@ -46,7 +46,7 @@ Rank rank_of(uint64_t digest, const Mismatch& mismatch, const Difference& differ
           is_chosen};
 }
 
-// The digest of the best group. Nothing: two are equally good, or no copy can be read.
+// Returns the digest of the best group. Returns no value if two groups are equally good, or if no copy can be read.
 std::optional<uint64_t> prevailing(const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
                                    const Id& source, Criterion ignored) {
   std::optional<Rank> best;
@@ -61,7 +61,8 @@ std::optional<uint64_t> prevailing(const Mismatch& mismatch, const Difference& d
   return digest;
 }
 
-// The kernel itself refuses what it cannot read, and a directory with a wrong entry still has its others.
+// Two kinds of wrong copies need not be withheld. The kernel already fails the reads of an unreadable copy, and a
+// directory with a wrong entry can still serve its other entries.
 Mark mark_of_loser(const Difference& difference, const Reading& reading) {
   const auto has_entries = [](const Mismatch& each) { return each.probe.kind == Item::Kind::kEntry; };
   if (reading.digest == Reading::kAbsent) return Mark::kWithheld;
@@ -97,7 +98,8 @@ std::vector<Mark> rank_copies(const Difference& difference, std::span<const Id> 
   std::vector<Mark> decided(voters.size(), Mark::kNone), undecided(voters.size(), Mark::kTied);
   bool is_content_tied = false;
   for (const Mismatch& mismatch : difference.mismatches) {
-    const bool is_content = mismatch.probe.kind != Item::Kind::kAttributes;  // tied attributes follow it
+    // The chosen source breaks only ties of content here. Tied attributes follow the copy whose content wins.
+    const bool is_content = mismatch.probe.kind != Item::Kind::kAttributes;
     const auto right = prevailing(mismatch, difference, voters, is_content ? source : Id{}, ignored);
     is_content_tied |= is_content && !right;
     for (size_t i = 0; i < voters.size(); ++i) {

@@ -5,8 +5,11 @@
 
 namespace voldfs::replica {
 
-// Gives the thread the lowest best-effort priority, where the kernel allows it. The idle class could starve while
-// updates are frozen.
+// Lowers the I/O priority of the calling thread for the lifetime of this object, so that a comparison of copies
+// disturbs the clients less. Create it on the stack. If the kernel refuses the change, the priority stays as it is.
+//
+// It uses the lowest level of the best-effort class. In the idle class, a read could starve while the comparison has
+// frozen the updates, and all writers would wait for it.
 class LowIoPriority {
  public:
   LowIoPriority() { ::syscall(SYS_ioprio_set, kWhoProcess, 0, kLowestBestEffort); }
@@ -15,7 +18,8 @@ class LowIoPriority {
   LowIoPriority& operator=(const LowIoPriority&) = delete;
 
  private:
-  // From ioprio_set(2). <linux/ioprio.h> of Linux 6.1.195 is not valid C++.
+  // These values are from ioprio_set(2). They are defined here because <linux/ioprio.h> of Linux 6.1.195 is not valid
+  // C++.
   static constexpr int kWhoProcess = 1;
   static constexpr int kLowestBestEffort = (2 << 13) | 7;
 

@@ -9,7 +9,8 @@
 namespace voldfs::replica {
 namespace {
 
-// The hashes of the directory's names that these blocks of the log have. ERANGE: all of its entries are among them.
+// Returns the hashes of the directory's names that appear in these blocks of the log. Fails with ERANGE if a record
+// covers the whole directory.
 Result<std::unordered_set<uint64_t>> changed_names(const ChangeLog& log, uint64_t block, uint64_t end_block,
                                                    const Probe& probe) {
   std::unordered_set<uint64_t> names;
@@ -27,8 +28,8 @@ Result<std::unordered_set<uint64_t>> changed_names(const ChangeLog& log, uint64_
 
 }  // namespace
 
-// A change is logged when it ends. So one that is before the first seal is on all copies before they are read, and any
-// other that a copy shows is before the second.
+// A change is logged when it finishes. A change that was logged before the first seal has therefore reached all copies
+// before they are read. Any other change that a copy shows is logged before the second seal.
 Result<std::vector<Reading>> read_quiet_names(ComparisonGroup& group, HealHost& host, const Probe& probe) {
   ChangeLog& log = group.own_changes();
   const uint64_t first_block = log.seal();

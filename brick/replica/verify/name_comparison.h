@@ -8,9 +8,14 @@
 
 namespace voldfs::replica {
 
-// The readings of a probe of entries, without the names that updates change meanwhile. The rest is equal on sound
-// copies at any position, so nothing has to be frozen. ERANGE or EBADMSG: the change log cannot tell those names.
-// ECANCELED: a replica has left. REQUIRES: group.supports_passes()
+// Compares the entries of a directory on all replicas while clients keep changing it. It returns one reading of `probe`
+// for each replica in `group`, computed without the names that the primary's change log shows to have changed during
+// the call. The remaining ("quiet") names are equal on all intact copies, however far each replica has come in the
+// stream of updates. verify() uses this to confirm a mismatch without freezing the updates while a large directory is
+// listed.
+//
+// Fails with ERANGE or EBADMSG if the change log cannot tell which names have changed, and with ECANCELED if a replica
+// has left the stream. REQUIRES: group.supports_passes()
 Result<std::vector<Reading>> read_quiet_names(ComparisonGroup& group, HealHost& host, const Probe& probe);
 
 }  // namespace voldfs::replica

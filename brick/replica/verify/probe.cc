@@ -21,15 +21,16 @@ namespace voldfs::replica {
 namespace {
 
 uint64_t digest_attributes(const InodeKey& key, InodeState state) {
-  state.stat.links = 0;  // the entries tell
+  state.stat.links = 0;  // Comparing the directory entries covers the links.
   state.stat.atime = {};
-  if (key == store::kDotKey) state.stat.mtime = {};  // local files move it
+  // Files that are not replicated change the mtime of .voldfs.
+  if (key == store::kDotKey) state.stat.mtime = {};
   std::vector<std::byte> bytes;
   encode_state(state, bytes);
   return XXH3_64bits(bytes.data(), bytes.size());
 }
 
-// A sum, because each disk lists in its own order.
+// The digest is a sum, because each disk lists the entries in its own order.
 Result<Reading> digest_entries(Tree& tree, const Quarantine& quarantine, int dir, const Probe& probe,
                                const ProbeHooks& hooks) {
   Reading sum;
@@ -52,7 +53,7 @@ struct alignas(kHealPageBytes) ProbeBuffer {
   std::array<std::byte, kHealChunkBytes> bytes;
 };
 
-// The page cache may hide what has rotted on the disk. It is used only where the file system refuses to go past it.
+// The page cache may hide damage on the disk, so it is used only if the file system refuses O_DIRECT.
 Result<size_t> read_from_disk(int file, std::span<std::byte> buffer, size_t size, uint64_t offset) {
   const size_t pages_size = (size + kHealPageBytes - 1) / kHealPageBytes * kHealPageBytes;
   const bool is_direct = ::fcntl(file, F_SETFL, O_NOATIME | O_DIRECT) == 0;
@@ -104,7 +105,7 @@ Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Pro
   auto inode = open_linked(tree, probe.inode);
   if (!inode) return fail(inode.error());
   if (quarantine.mark_of(probe.inode) == Mark::kWithheld) return fail(EIO);
-  // Each comparison begins with the attributes, and has to read them after its beginning.
+  // The comparison of an inode starts with its attributes, which must be read after begin_comparison().
   const bool begins = probe.kind == Item::Kind::kAttributes;
   if (begins && hooks.before_directory && S_ISDIR(inode->state.stat.mode))
     hooks.before_directory(inode->fd.get(), probe.inode);

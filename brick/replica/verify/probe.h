@@ -13,56 +13,79 @@
 
 namespace voldfs::replica {
 
-// A part of an inode that verification compares by one digest.
+// A part of an inode that the replicas compare by a single digest. It is the inode's attributes, a subset of a
+// directory's entries, or a range of a file's data. The primary sends a list of probes to each replica, each replica
+// calls read_probes(), and the primary compares the resulting readings. Large inodes are divided into several probes,
+// so that each request takes a bounded time and a mismatch can be read again cheaply.
 struct Probe {
   Item::Kind kind = Item::Kind::kAttributes;
   InodeKey inode;
-  uint64_t begin = 0, end = 0;  // for kEntry: the number of a ListingPart, and their count
+  // For kData, these are the byte range [begin, end). For kEntry, the names are divided by their hashes into `end`
+  // parts, and `begin` is the number of the part (see ListingPart).
+  uint64_t begin = 0, end = 0;
 
-  // Reads what a request for the item would. For an entry without a name, that is the listing alone.
+  // Returns a probe that reads what a client's request for `item` would read. For an entry with an empty name, it only
+  // lists the directory.
   static Probe of(const Item& item);
 };
 
 VarintWriter encode_probes(std::span<const Probe> probes);
+
+// Fails with EBADMSG if the payload is malformed or contains more than kProbesMax probes.
 Result<std::vector<Probe>> decode_probes(std::span<const std::byte> payload);
 
-// What one replica finds for a probe.
+// The result of one probe on one replica.
 struct Reading {
-  // kEmpty: no entries, or only holes and zeros. A withheld copy counts as unreadable.
+  // These are the special values of `digest`. kAbsent means that the replica does not have the inode. kUnreadable means
+  // that reading failed, or that the copy is withheld (marked as too damaged to be served). kEmpty means that the part
+  // contains no entries, or only holes and zeros.
   static constexpr uint64_t kAbsent = 0, kUnreadable = 1, kEmpty = 2;
 
   uint64_t digest = kAbsent;
-  // Of entries: 2 for each with a key, or 1 if that is withheld. Of an absent inode: 1 if it is lost or marked.
+  // For entries, this is a count that ranks differing directories. An entry adds 2, or 1 if its inode is withheld, or 0
+  // if its inode has no key (the id that all replicas share). With kAbsent, it is 1 if the inode is still in the index
+  // or has a damage mark, and 0 if the inode was removed normally.
   uint64_t weight = 0;
-  // With kLinkOutOfBand; otherwise 0. `core` is the digest without what a new file changes: the mtime, and the entries
-  // that have no key.
+  // For a directory, this is the digest without what changes when another program creates a file in it: the mtime, and
+  // the entries that have no key. It is 0 if the replica lacks kLinkOutOfBand.
   uint64_t core = 0;
+  // How much of the inode is unverified because another program has modified it directly in the brick.
   UnverifiedLevel unverified = UnverifiedLevel::kNone;
-  uint64_t former_digest = 0;        // as releases without kLinkOutOfBand compute it, with the host's own attributes
-  int error = 0;                     // with kUnreadable: an errno that says nothing about the copy
-  std::optional<Timestamp> mtime{};  // of a directory's attributes, with kLinkMtimes
+  // The digest as releases without kLinkOutOfBand compute it, which includes the server's own extended attributes.
+  uint64_t former_digest = 0;
+  // With kUnreadable, this is the errno if the failure is no sign of damage. Otherwise it is 0.
+  int error = 0;
+  // The mtime, if the probe is for the attributes of a directory and the replica supports kLinkMtimes.
+  std::optional<Timestamp> mtime{};
 
   bool is_readable() const { return digest >= kEmpty; }
-  // These add up to the digest of a whole directory, or of a whole file whose probes begin at whole chunks.
+  // Returns this part's contribution to the digest of the whole content. The contributions add up to the digest of a
+  // directory, or to that of a file if its probes start at multiples of kHealChunkBytes.
   uint64_t summand() const { return digest == kEmpty ? 0 : digest; }
 };
 
-// One entry of a directory.
+// The digest of one directory entry. A Reading is the sum of these, because each disk lists the entries in its own
+// order.
 struct EntryDigest {
-  uint64_t name = 0;  // its hash
+  uint64_t name = 0;  // The hash of the name.
   uint64_t digest = 0, weight = 0;
 
   void add_to(Reading& sum) const { sum.digest += digest, sum.core += weight != 0 ? digest : 0, sum.weight += weight; }
 };
 
-// Each may be empty.
+// Optional callbacks for read_probes(). Each may be empty.
 struct ProbeHooks {
-  std::function<void()> rest{};  // between two reads of the disk
+  // Called between two disk reads, so that the caller can pause.
+  std::function<void()> rest{};
+  // Called for each directory entry that a probe covers.
   std::function<void(const EntryDigest&)> on_entry{};
-  std::function<void(int dir, const InodeKey&)> before_directory{};  // before its attributes are read
+  // Called when a probe for the attributes of a directory starts.
+  std::function<void(int dir, const InodeKey&)> before_directory{};
 };
 
-// Reads data past the page cache. Fails only if the whole disk has failed, or memory or descriptors are short.
+// Computes a reading for each probe from the local copy. File data is read with O_DIRECT where possible, because the
+// page cache could hide damage on the disk. An error that concerns one inode is reported in its reading. The call
+// itself fails only if the whole disk or the inode index cannot be read, or if memory or file descriptors run out.
 Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes,
                                          const ProbeHooks& hooks = {});
 

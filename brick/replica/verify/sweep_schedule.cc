@@ -20,7 +20,7 @@ namespace {
 
 constexpr const char* kPassesFile = "passes";
 constexpr const char* kVerifiedFile = "verified";
-constexpr BlockAddress kPassesBlock{.size = 512};  // one sector, so that a power loss does not tear it
+constexpr BlockAddress kPassesBlock{.size = 512};  // A power loss cannot tear a single sector.
 
 Result<void> write_passes(int folder, const InodeKey& cursor, const Passes& passes) {
   std::vector<std::byte> payload;
@@ -83,9 +83,9 @@ void SweepSchedule::request() {
 
 void SweepSchedule::advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
   const MutexLock lock(mutex_);
-  const bool has_owed = !remaining_.empty();
+  const bool had_keys_left = !remaining_.empty();
   remaining_.remove(from, limit);
-  if (remaining_.empty() && (has_owed || limit == kEndOfKeys)) swept_ms_ = boottime_ms();
+  if (remaining_.empty() && (had_keys_left || limit == kEndOfKeys)) swept_ms_ = boottime_ms();
   if (depth != Depth::kMetadata) return;
   cursor_ = limit == kEndOfKeys ? store::kRootKey : limit;
   save();

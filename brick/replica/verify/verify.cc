@@ -33,7 +33,7 @@ bool is_modified_on_any_replica(std::span<const Reading> readings) {
   return std::ranges::any_of(readings, [](const Reading& each) { return each.unverified != UnverifiedLevel::kNone; });
 }
 
-// Which copies are absent, unreadable, or equal to each other.
+// Returns a pattern that shows which copies are absent, unreadable, or equal to each other.
 std::vector<uint64_t> pattern_of(const Mismatch& mismatch) {
   const std::vector<Reading>& all = mismatch.readings;
   std::vector<uint64_t> pattern(all.size());
@@ -44,7 +44,7 @@ std::vector<uint64_t> pattern_of(const Mismatch& mismatch) {
   return pattern;
 }
 
-// Whether the replicas may differ only because they are at different positions.
+// Returns whether the replicas may differ only because they are at different positions in the stream.
 bool may_be_in_flight(const Mismatch& mismatch) {
   std::vector<Reading> rest = mismatch.readings;
   std::erase_if(rest, [](const Reading& each) { return each.digest == Reading::kUnreadable; });
@@ -71,7 +71,8 @@ class TreeVerifier {
       : tree_(tree), group_(group), host_(host), progress_(progress), scope_(scope) {}
 
   Result<Comparison> run() {
-    if (scope_.has_all_copies) host_.settled_position();  // a write moves the ctime before it changes the data
+    // Wait for the changes under way, because a write updates the ctime before it changes the data.
+    if (scope_.has_all_copies) host_.settled_position();
     const auto end = sweep().and_then([&](const InodeKey& swept) { return finish_out_of_band(swept); });
     if (!end) return fail(end.error());
     Comparison comparison{{}, *end, skipped_};
@@ -102,7 +103,8 @@ class TreeVerifier {
     }
   }
 
-  // Ends the doubts about the touched inodes before `end` whose copies are equal. Returns how far it has come.
+  // Marks the inodes before `end` that were modified out of band as verified, if their copies are equal. Returns the
+  // key that it has reached.
   Result<InodeKey> finish_out_of_band(InodeKey end) {
     if (const auto done = check_batch({}); !done) return fail(done.error());
     const auto mapped = out_of_band_.empty() ? std::set<InodeKey>() : tree_.mapped_files();
@@ -124,7 +126,7 @@ class TreeVerifier {
     return group_.mark_verified(equal).map([&] { return end; });
   }
 
-  // A part of an inode proves nothing. Returns `key`.
+  // Drops the results for a partly compared inode, because they prove nothing. Returns `key`.
   InodeKey abandon(const InodeKey& key) {
     batch_.clear();
     matching_.erase(key);
@@ -165,7 +167,8 @@ class TreeVerifier {
 
   Result<void> add_data(const InodeKey& key, int file, uint64_t begin, uint64_t size) {
     while (begin < size && pace_ != Pace::kEndNow) {
-      // A hole of any length goes with the data after it. An error shows again in the digest.
+      // A hole of any length joins the probe of the data after it. An error here occurs again when the digest is
+      // computed.
       const uint64_t data = std::min(size, next_data(file, begin).value_or(begin));
       const uint64_t end = std::min(size, data / kHealChunkBytes * kHealChunkBytes + kProbeBytes);
       if (auto added = add({Item::Kind::kData, key, begin, end}, end - data); !added) return added;
@@ -184,7 +187,8 @@ class TreeVerifier {
     });
   }
 
-  // What differs is dealt with only at the end, and so is the data of what a sweep finds touched.
+  // Returns the position from which the comparison could be resumed. It must not pass a differing inode, or one that a
+  // sweep has found modified out of band, because those are handled only at the end.
   WalkCursor cursor_after(const Probe& last) const {
     WalkCursor cursor{last.inode, last.kind == Item::Kind::kData ? last.end : 0};
     if (!found_.empty()) cursor = std::min(cursor, WalkCursor{found_.begin()->first});
@@ -192,7 +196,7 @@ class TreeVerifier {
     return std::min(cursor, WalkCursor{*out_of_band_.begin()});
   }
 
-  // `unfinished` may get further probes.
+  // Compares the batch. The digests of the inode `unfinished` are not stored yet, because it may get further probes.
   Result<void> check_batch(const InodeKey& unfinished) {
     batch_bytes_ = 0;
     if (auto done = compare(std::exchange(batch_, {})).and_then([&](const auto& first) { return recheck(first); });
@@ -222,7 +226,8 @@ class TreeVerifier {
     return done;
   }
 
-  // A directory that has just been removed, or that the change log cannot tell of, is looked at as anything else.
+  // Falls back to recheck_frozen() if the directory has just been removed, or if the change log cannot tell which names
+  // have changed.
   Result<void> recheck_names(const Probe& probe) {
     auto readings = read_quiet_names(group_, host_, probe);
     if (!readings && readings.error().code != ERANGE && readings.error().code != EBADMSG) return fail(readings.error());
@@ -232,8 +237,8 @@ class TreeVerifier {
     return {};
   }
 
-  // A mismatch counts if it stays while updates are frozen. A second look beforehand spares most freezes.
-  // `own_digests`: the primary's at the first look.
+  // A mismatch counts if it persists while updates are frozen. A second reading beforehand avoids most freezes.
+  // `own_digests` contains the primary's digests from the first reading.
   Result<void> recheck_frozen(std::vector<Probe> probes, const std::set<uint64_t>& own_digests) {
     const auto second = compare(std::exchange(probes, {}));
     if (!second) return fail(second.error());
@@ -258,7 +263,8 @@ class TreeVerifier {
     return fail(ETIMEDOUT);
   }
 
-  // Mismatches that say the same of an inode become one, so that a large file needs few freezes and little memory.
+  // Mismatches of one file that have the same pattern are merged, so that a large file needs few freezes and little
+  // memory.
   void keep(const Mismatch& mismatch) {
     if (Mismatch* const alike = find_alike(mismatch)) alike->probe.end = std::max(alike->probe.end, mismatch.probe.end);
     else found_[mismatch.probe.inode].push_back(mismatch);
@@ -294,7 +300,7 @@ class TreeVerifier {
       }
     }
     if (mismatches.empty()) return mismatches;
-    // Their mtimes and the sessions' leases are each replica's own.
+    // Memory-mapped files are ignored, because their mtimes and the sessions' leases in them differ between replicas.
     const auto mapped = tree_.mapped_files();
     if (!mapped) return fail(mapped.error());
     std::erase_if(mismatches, [&](const Mismatch& each) {
@@ -306,7 +312,7 @@ class TreeVerifier {
   Result<void> note_match(const Probe& probe, const Reading& reading) {
     if (reading.digest == Reading::kAbsent) {
       matching_.erase(probe.inode);
-      // No replica has it, so a crash has left the record.
+      // No replica has the inode, so its index record is left over from a crash.
       const auto is_left = scope_.has_all_copies ? tree_.is_lost(probe.inode) : false;
       return is_left.and_then([&](bool left) { return left ? tree_.forget(probe.inode) : Result<void>(); });
     }
@@ -324,11 +330,11 @@ class TreeVerifier {
   const VerifyScope& scope_;
   std::vector<Probe> batch_;
   uint64_t batch_bytes_ = 0;
-  std::map<InodeKey, ComparisonGroup::Digests>
-      matching_;  // the batch's inodes that are read whole, and have matched so far
+  // The inodes of the batch that are being read completely, and have matched so far.
+  std::map<InodeKey, ComparisonGroup::Digests> matching_;
   std::map<InodeKey, std::vector<Mismatch>> found_;
-  std::set<InodeKey> out_of_band_;  // on any replica
-  std::set<InodeKey> unproven_;     // not all of them was read
+  std::set<InodeKey> out_of_band_;  // These inodes were modified out of band on some replica.
+  std::set<InodeKey> unproven_;     // These inodes were read only in part.
   std::optional<std::pair<InodeKey, Error>> skipped_;
   Pace pace_ = Pace::kGoOn;
 };
