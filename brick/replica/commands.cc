@@ -25,25 +25,32 @@ Explained<Id> named_voter(const ReplicaParts& parts, Primary& primary, const nlo
   if (const Id& self = parts.directory.identity().replica; is_same_replica(*id, self)) return self;
   for (const MemberState& member : primary.membership().members())
     if (member.peer.replica == *id && member.can_take_over()) return member.peer.voter;
-  return explain("The replica " + id->uuid() + " is not in sync: wait until it is healed, or name another one.");
+  return explain("The replica " + id->uuid() + " is not in sync. Wait until it is healed, or specify another replica.");
 }
 
 Explained<void> promote(const ReplicaParts& parts) {
-  if (parts.copy == nullptr) return explain("An arbiter has no files: promote a data replica.");
+  if (parts.copy == nullptr)
+    return explain("An arbiter stores no files and cannot be promoted. Promote a data replica.");
   if (parts.copy->journal().state().condition == Condition::kUnusable)
-    return explain("This replica is blank or partly healed: promote another one, or copy its files by hand.");
+    return explain(
+        "This replica is empty or only partly healed. Promote another replica, or copy the files from this one "
+        "manually.");
   if (parts.copy->tree().metadata_watch().is_erased())
-    return explain("Files of this replica's .voldfs were removed or replaced: promote another one.");
+    return explain("Files in this replica's .voldfs directory were removed or replaced. Promote another replica.");
   if (parts.serves() || parts.roles->secondary().has_link())
-    return explain("The set has a primary, and a promotion would split it. Turn the other replicas off first.");
+    return explain(
+        "The replica set has a primary, so a promotion would cause a split brain. Shut down the other replicas "
+        "first.");
   return parts.voter.force_promote();
 }
 
 Explained<void> start_verification(const ReplicaParts& parts, Primary& primary, const nlohmann::json& command) {
   const auto source = named_voter(parts, primary, command, "source");
   if (!source) return explain(source.error());
-  if (primary.best_successor().is_none()) return explain("No other replica is in sync: try again when one is healed.");
-  if (!primary.verifier().request(*source)) return explain("A verification is running already: wait for its end.");
+  if (primary.best_successor().is_none())
+    return explain("No other replica is in sync. Try again when a replica has been healed.");
+  if (!primary.verifier().request(*source))
+    return explain("A verification is already running. Wait until it has finished.");
   return {};
 }
 
@@ -51,7 +58,7 @@ Explained<void> hand_over(const ReplicaParts& parts, Primary& primary, const nlo
   const auto named = named_voter(parts, primary, command, "to");
   if (!named) return explain(named.error());
   const Id successor = named->is_none() ? primary.best_successor() : *named;
-  if (successor.is_none()) return explain("No other replica is in sync: try again when one is healed.");
+  if (successor.is_none()) return explain("No other replica is in sync. Try again when a replica has been healed.");
   if (successor != parts.directory.identity().replica) primary.request_step_down({"it was asked to", successor});
   return {};
 }
@@ -77,23 +84,25 @@ std::vector<QuarantineEntry> with_paths(const Tree& tree, std::vector<Quarantine
 }
 
 Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool discards, const nlohmann::json& command) {
-  if (parts.copy == nullptr) return explain("An arbiter has no files, and no quarantine.");
+  if (parts.copy == nullptr) return explain("An arbiter stores no files, so it has no quarantine.");
   const auto id = command.value("id", nlohmann::json(""));
-  if (!id.is_string()) return explain("The field \"id\" must be a text.");
+  if (!id.is_string()) return explain("The field \"id\" must be a string.");
   const store::RootScope root;
   Quarantine& quarantine = parts.copy->quarantine();
   if (discards) {
     const bool is_forced = command.value("force", nlohmann::json()) == true;
     if (!is_forced && quarantine.may_hold_last_copy(id.get<std::string>()))
       return explain(
-          "It may hold the only sound copy of its file. Restore it and compare, and then discard it with `force`.");
+          "This entry may contain the only intact copy of the file. Restore the entry and compare it with the file, "
+          "and then discard it with `force`.");
     // Discarding an open entry accepts a damaged copy as it is. That is refused during a heal, which relies on it.
     const bool also_open = is_forced && (parts.copy->is_exact() || !parts.roles->secondary().has_link());
     const auto done = quarantine.discard(id.get<std::string>(), also_open);
     if (done) return nlohmann::json::object();
     if (done.error().code == EBUSY)
       return explain(
-          "Its copy is not repaired. Wait for that, or give its protection up with `force` while no heal runs.");
+          "The file has not been repaired on this replica. Wait for the repair. To accept the damaged copy as it "
+          "is, discard the entry with `force` while no heal is running.");
     return explain("The entry cannot be discarded: " + std::generic_category().message(done.error().code) + ".");
   }
   nlohmann::json entries = nlohmann::json::array();
@@ -108,11 +117,12 @@ Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool disc
 Explained<void> change_roles(const ReplicaParts& parts, const std::string& name, const nlohmann::json& command) {
   if (name == "promote") return promote(parts);
   const std::shared_ptr<Primary> primary = parts.primary();
-  if (!primary) return explain("This replica is not the primary of its set: try again.");
+  if (!primary) return explain("This replica is not the primary of its replica set. Try again.");
   if (name == "verify") return start_verification(parts, *primary, command);
   if (name == "hand-over") return hand_over(parts, *primary, command);
   if (name == "min-in-sync") return lower_minimum(*primary, command);
-  if (name != "heal") return explain("This voldbrick does not know the command \"" + name + "\": update it.");
+  if (name != "heal")
+    return explain("This voldbrick does not know the command \"" + name + "\". Upgrade voldfs on its server.");
   primary->membership().retry_heals();
   return {};
 }
@@ -121,7 +131,7 @@ Explained<nlohmann::json> dispatch_command(const ReplicaParts& parts, std::strin
   const auto command = parse_json(json, kSmallJson, "The command");
   if (!command) return explain(command.error());
   const auto field = command->find("command");
-  if (field == command->end() || !field->is_string()) return explain("The field \"command\" must be a text.");
+  if (field == command->end() || !field->is_string()) return explain("The field \"command\" must be a string.");
   const auto name = field->get<std::string>();
   if (name == "list-quarantine") return manage_quarantine(parts, false, *command);
   spdlog::info("replica_command command={:?}", name);

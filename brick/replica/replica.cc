@@ -167,17 +167,19 @@ void Replica::Impl::watch_disk() {
 const char* Replica::Impl::own_fault() {
   if (!copy_) return nullptr;
   if (copy_->tree().metadata_watch().check_erased()) return kErasedRemedy;
-  return copy_->journal().note_start() ? nullptr : "Its journal cannot be written. Make room on its disk.";
+  return copy_->journal().note_start() ? nullptr : "The brick cannot write its journal. Free up space on its disk.";
 }
 
 Explained<void> Replica::Impl::refuse_if_restored() {
   auto guard = RestoreGuard::open(folder_.get());
   if (!guard && guard.error().code == ESTALE) {
     std::string why =
-        "was restored from a backup or copied, so it has forgotten votes and changes. Move the directory aside, and add "
-        "an empty one with `voldctl volume reset-brick`.";
+        "was restored from a backup or copied, so it is missing votes and changes that the other replicas rely "
+        "on. Move the directory aside, and add an empty one with `voldctl volume reset-brick`.";
     if (struct statfs kind{}; ::fstatfs(folder_.get(), &kind) == 0 && kind.f_type == XFS_SUPER_MAGIC)
-      why += " If it was not, mount the disk as before: the option inode32 changes the file handles of xfs.";
+      why +=
+          " If the brick was neither restored nor copied, mount its disk with the same options as before. The mount "
+          "option inode32 changes the file handles of XFS.";
     return explain(directory_->complaint(why));
   }
   if (!guard) return explain(directory_->complaint("cannot read .voldfs/replica/marker", guard.error()));
@@ -275,7 +277,7 @@ Explained<std::unique_ptr<Replica>> Replica::start(ReplicaOptions options) {
   auto directory = store::BrickDirectory::open(options.server.store);
   if (!directory) return explain(directory.error());
   if (!(*directory)->is_replica())
-    return explain((*directory)->complaint("is not a replica: make it one with `voldctl brick init`."));
+    return explain((*directory)->complaint("is not a replica. Initialize it with `voldctl brick init`."));
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*directory));
   if (const auto opened = impl->open(); !opened) return explain(opened.error());
   if (const auto listening = impl->listen(); !listening) return explain(listening.error());

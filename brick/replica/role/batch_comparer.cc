@@ -47,7 +47,7 @@ Explained<std::unique_ptr<ComparisonGroup>> BatchComparer::connect() {
     if (health == Health::kCurrent) voters.push_back(voter);
   if (voters.empty()) return nullptr;
   auto group = opener_.open_group(voters);
-  if (!group) return explain("A replica does not answer: try again when it is back.");
+  if (!group) return explain("A replica cannot be reached for the comparison. Try again when it is available.");
   return std::move(*group);
 }
 
@@ -87,7 +87,7 @@ Result<InodeKey> BatchComparer::compare(ComparisonGroup& group, VerifyScope scop
   auto comparison = verify(tree, group, host, progress, scope);
   if (!comparison) return fail(comparison.error());
   if (const auto& skipped = comparison->skipped; skipped && found.skipped.empty())
-    found.skipped = fmt::format("It has left out {}: {}.", path_of(tree, skipped->first),
+    found.skipped = fmt::format("The comparison skipped {}: {}.", path_of(tree, skipped->first),
                                 std::generic_category().message(skipped->second.code));
   if ((!comparison->differences.empty() || !marked.empty()) && has_participant_left()) return fail(ECANCELED);
   if (scope.depth != Depth::kAll) std::erase_if(comparison->differences, is_marked_already);

@@ -53,7 +53,7 @@ struct Listed {
 
 // Finds the replica that the options refer to in the volume map.
 Explained<Listed> find_replica(const store::StoreOptions& options) {
-  if (options.map_file.empty()) return explain("A replica is made from a volume map: give --map=FILE.");
+  if (options.map_file.empty()) return explain("Creating a replica requires a volume map. Specify --map=FILE.");
   const auto text = read_text_file(options.map_file, kSmallJson.size_max);
   if (!text) return explain("The volume map " + text.error());
   auto map = store::MapDocument::parse(*text);
@@ -104,12 +104,13 @@ Result<void> remove_replica_files(const store::BrickDirectory& directory) {
 
 Explained<void> check_convertible(const store::BrickDirectory& directory) {
   if (directory.replicas().empty())
-    return explain(directory.complaint("has a later map, in which it has no replicas: give it the volume's newest."));
+    return explain(directory.complaint(
+        "has already stored a newer volume map, in which it has no replicas. Use the newest map of the volume."));
   const auto file = find_file_with_writer(directory.root());
   if (!file) return {};
   return explain(directory.complaint(fmt::format(
-      "cannot become a replica while {:?} is open for writing, because those writes would reach no other replica. End the "
-      "program that has it open, and unmount the volume on this server.",
+      "cannot become a replica while {:?} is open for writing, because those writes would not reach the other "
+      "replicas. Stop the program that has the file open, and unmount the volume on this server.",
       *file)));
 }
 
@@ -140,8 +141,8 @@ Explained<void> make_plain(store::BrickDirectory& directory, const Id& boot) {
   store::Identity identity = directory.identity();
   if (!*view || (*view)->voters != std::vector{identity.replica} || !(*view)->old_voters.empty()) {
     return explain(directory.complaint(
-        "has no replicas in the map, but is not the only voter of its set, so another replica may have newer files. "
-        "Give it a map that lists its set, and remove the other replicas first."));
+        "has no replicas in the volume map, but is not the only voter of its replica set, so another replica may "
+        "have newer files. Start it with a map that lists its replica set, and remove the other replicas first."));
   }
   const auto tree = Journal::peek(folder.get(), store::boot_of(directory.root(), boot));
   if (!tree) return explain(tree.error());
@@ -166,18 +167,21 @@ Explained<void> init_replica(const store::StoreOptions& options, bool is_first) 
   if (*identity && !(*identity)->replica.is_none()) {
     if (options.replica.is_none() || is_same_replica(options.replica, (*identity)->replica)) return {};
     return explain("The directory " + options.path +
-                   " is another replica already: empty it, .voldfs included, if nobody wants its files.");
+                   " already belongs to another replica. If its files are not needed, empty it, including .voldfs.");
   }
   const auto listed = find_replica(options);
   if (!listed) return explain(listed.error());
   const ReplicaEntry& entry = listed->replica;
-  if (is_first && entry.is_witness) return explain("An arbiter stores no files: make a data replica the first one.");
+  if (is_first && entry.is_witness)
+    return explain(
+        "An arbiter stores no files, so it cannot be the first replica of a set. Initialize a data replica first.");
   if (is_first && has_set_begun(options, *listed))
     return explain(
-        "Nothing was changed: the replica set exists already. An empty directory joins it as a further replica.");
+        "Nothing was changed: the replica set already exists, so this directory cannot be its first replica. An "
+        "empty directory can join the set as an additional replica.");
   if (!is_first && may_have_data(options.path)) {
     return explain("The directory " + options.path +
-                   " has files, which a heal would remove. Empty it, or make it the first replica of its set.");
+                   " contains files, which a heal would remove. Empty it, or make it the first replica of its set.");
   }
 
   store::StoreOptions own = options;

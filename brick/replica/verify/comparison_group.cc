@@ -37,7 +37,7 @@ bool ComparisonGroup::do_all_know(uint64_t link_feature) const {
 std::string ComparisonGroup::explain_failure(Error error) const {
   for (const HealChannel& channel : channels_)
     if (!channel.failure().empty()) return channel.failure();
-  return "The verification cannot go on: " + std::generic_category().message(error.code) + ".";
+  return "The verification cannot continue: " + std::generic_category().message(error.code) + ".";
 }
 
 // Returns the message type to send to the replica, or no value if its release does not know the request.
