@@ -363,7 +363,7 @@ TEST_F(ReplicaRolesFault, FurtherReplica_InADirectoryWithFiles_IsRefused) {
   options.server.store.map_file = set().path(0) / ".voldfs/map.json";
   const auto started = replica::Replica::start(options);
   ASSERT_FALSE(started);
-  EXPECT_THAT(started.error(), testing::HasSubstr("has files"));
+  EXPECT_THAT(started.error(), testing::HasSubstr("contains files"));
   EXPECT_FALSE(std::filesystem::exists(set().path(2) / ".voldfs"));
 }
 

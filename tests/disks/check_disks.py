@@ -244,7 +244,7 @@ def verifications(build, work):
         later.write_bytes(CONTENT.upper())
         site.verify()
     expect("the copy behind the error", later.read_bytes(), CONTENT)
-    site.expect_said("doctor", "could not be verified completely. It has left out /dir")
+    site.expect_said("doctor", "could not be verified completely. The comparison skipped /dir")
     eventually(lambda: expect_metric("verification_failing.* 1"))
     site.verify()
     eventually(lambda: expect_metric("verification_failing.* 0"))

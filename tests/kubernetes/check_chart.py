@@ -79,7 +79,7 @@ def check_values(stage):
                      text=run("helm", "template", CHART, *settings(values)))
     for key, value in BAD:
         expect_refusal(f"{key.removesuffix('.tag')} must", "template", CHART, *settings(GOOD | {key: value}))
-    expect_refusal("Give the values servers, volume and secret", "install", "voldfs", CHART)
+    expect_refusal("Set the values servers, volume and secret", "install", "voldfs", CHART)
 
 
 def check_controller():

@@ -226,7 +226,7 @@ TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
   fs::create_directory(path("2:a"));
   const std::string map = "--map=" + nodes_[0].state() + "/maps/vol.json";
   EXPECT_THAT(ctl(nodes_[0], {"brick", "init", "--path=" + path("2:a"), map, "--first-replica"}).err,
-              HasSubstr("exists already"));
+              HasSubstr("already exists"));
   expect_said("doctor", "is not reachable from its primary");
   expect_said("doctor", "HOST:/PATH start");  // `commit force` would give up the checks of the new brick
   expect_refused("remove-brick vol replica 1 0:a 1:a force", "offline or out of sync");

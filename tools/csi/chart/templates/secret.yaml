@@ -26,6 +26,6 @@ data:
 {{- else if lookup "v1" "Namespace" "" "kube-system" }}
 {{- $found := (lookup "v1" "Secret" .Release.Namespace .Values.secretName).data | default dict }}
 {{- if not (and $found.source $found.secret) }}
-{{- fail (printf "Give the values servers, volume and secret, or make the Secret %s with the keys source and secret in the namespace %s." .Values.secretName .Release.Namespace) }}
+{{- fail (printf "Set the values servers, volume and secret, or create the Secret %s with the keys source and secret in the namespace %s." .Values.secretName .Release.Namespace) }}
 {{- end }}
 {{- end }}

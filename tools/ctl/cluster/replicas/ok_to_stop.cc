@@ -23,7 +23,8 @@ Explained<std::string> node_named(const Place& place, const Reading& reading, co
       if (instance.at("node") == host || instance.at("host") == host) return instance.value("node", "");
     }
   }
-  return explain(quote_for_message(host) + " is not a node of this cluster. To list the nodes: voldctl pool list.");
+  return explain(quote_for_message(host) +
+                 " is not a node of this cluster. To list the servers, run: voldctl pool list.");
 }
 
 }  // namespace
