@@ -16,8 +16,9 @@ namespace {
 
 Result<std::unique_ptr<Link>> open_link(std::unique_ptr<client::Connection> connection, const LinkOpening& opening) {
   client::Connection::Transport transport = client::Connection::take_over(std::move(connection));
-  if (!transport.input.empty()) return fail(EPROTO);  // the dialer speaks first
-  // The kernel applies this timeout also to a peer that is only too busy to read.
+  if (!transport.input.empty()) return fail(EPROTO);  // The other side must wait for our opening.
+  // The kernel also applies this timeout to a peer that is merely too busy to read, so it must be as long as
+  // kLinkSendMs.
   if (::setsockopt(transport.socket.get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &kLinkSendMs, sizeof kLinkSendMs) != 0)
     return fail_errno();
   auto link = SocketLink::make(std::move(transport.socket), Id{}, std::move(transport.tls));

@@ -8,12 +8,19 @@
 
 namespace voldfs::replica {
 
-// Makes links over TCP, by the map and the keyring as they are at each call. `directory` and `access` outlive the
-// dialer, which is for any thread. `source_address`: this replica's in the map; may be empty.
+// Returns the Dialer with which a replica opens links to the other replicas of its set over TCP. Each call looks up the
+// address in the current volume map and authenticates with the current keyring, so the dialer follows changes of both.
+// Any thread may call the dialer. `directory` and `access` must outlive it. `source_address` is the local address to
+// connect from, which is this replica's address in the map; it may be empty.
 //
-// It reaches whoever holds that entry of the map now, so Link::peer() may be another voter id than was asked for.
-// ENOENT: our map does not list the replica. EPERM: its map does not list us. EXDEV: somebody else listens there.
-// Otherwise as client::Connection::open().
+// The dialer reaches whichever replica currently occupies the requested entry of the map. If that replica was
+// initialized again, Link::peer() differs from the voter id that was requested.
+//
+// The dialer fails with the errors of client::Connection::open(), and with:
+//   ENOENT           This replica's map does not list the requested replica.
+//   EPERM            The other replica's map does not list this one.
+//   EXDEV            A different replica is listening at the address.
+//   EPROTONOSUPPORT  The other replica runs an older release that does not know this kind of link.
 Dialer make_dialer(store::BrickDirectory& directory, server::AccessControl& access, std::string source_address);
 
 }  // namespace voldfs::replica

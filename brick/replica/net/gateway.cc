@@ -52,10 +52,10 @@ class Gateway::Impl {
   GatewayContext context_;
   server::Listener listener_;
   MapRelay relay_;
-  Mutex<LockLevel::kGateway> map_mutex_;  // held while a new map is heeded
+  Mutex<LockLevel::kGateway> map_mutex_;  // This lock is held while a new map is applied.
   uint64_t maps_applied_ GUARDED_BY(map_mutex_);
   Mutex<LockLevel::kGateway> served_mutex_;
-  std::list<Served> served_ GUARDED_BY(served_mutex_);  // the oldest first
+  std::list<Served> served_ GUARDED_BY(served_mutex_);  // The oldest connection comes first.
   BackgroundThread accepting_, housekeeping_, relaying_;
 };
 
@@ -96,7 +96,7 @@ void Gateway::Impl::admit(server::Incoming incoming) {
   cut_oldest_if_full(GatewayConnection::Phase::kHandshake, server::kUnauthenticatedMax);
   cut_oldest_if_full(GatewayConnection::Phase::kQueries, kGatewayQueriesMax);
   cut_oldest_if_full(GatewayConnection::Phase::kLink, kGatewayLinksMax);
-  if (served_.size() >= kGatewayThreadsMax) return;  // the socket closes
+  if (served_.size() >= kGatewayThreadsMax) return;  // Dropping `incoming` closes the socket.
   Served& served = served_.emplace_back(context_, std::move(incoming));
   try {
     served.thread = std::jthread([&served] {
@@ -110,7 +110,7 @@ void Gateway::Impl::admit(server::Incoming incoming) {
   }
 }
 
-// Those in one phase cannot keep anybody out: the oldest of them goes.
+// Closes the oldest connection in `phase` if there are too many, so that idle connections cannot lock out new ones.
 void Gateway::Impl::cut_oldest_if_full(GatewayConnection::Phase phase, size_t count_max) {
   const auto is_in_phase = [phase](const Served& each) { return each.connection.phase() == phase; };
   if (served_.size() < count_max || static_cast<size_t>(std::ranges::count_if(served_, is_in_phase)) < count_max)
@@ -119,7 +119,7 @@ void Gateway::Impl::cut_oldest_if_full(GatewayConnection::Phase phase, size_t co
 }
 
 void Gateway::Impl::housekeep() {
-  apply_map();  // a client may have put one through the server
+  apply_map();  // A client may have stored a new map through the brick server.
   context_.access.refresh_keyring();
   const auto policy = context_.access.policy();
   const MutexLock lock(served_mutex_);

@@ -85,7 +85,8 @@ void GatewayConnection::answer_queries(server::RequestChannel& channel, const Id
     const auto policy = context_.access.policy();
     if (!policy->keeps(info)) return;
     if (request->op() == wire::Op::kViewGet && context_.handlers.searches != nullptr) {
-      if (request->header.flags & wire::kRequestFlagLosesFrames) search.reset();  // this replica could not serve it
+      // A mount whose path to this replica drops large frames does not count, because this replica could not serve it.
+      if (request->header.flags & wire::kRequestFlagLosesFrames) search.reset();
       else if (search) search->note_question();
       else search.emplace(*context_.handlers.searches, client, info.address, may_mount(*policy, client, info));
     }
@@ -110,7 +111,7 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, c
   if (!changes && op != Op::kMapGet && op != Op::kStatus && op != Op::kViewGet)
     return fail(wire::op_info(op) != nullptr ? EPERM : ENOSYS);
   if (wire::front_size(request.header) != 0 || (!changes && !request.data.empty())) return fail(EPROTO);
-  // Any brick of the host may answer at the map port, so a command could meet the wrong replica.
+  // Any brick of the server may answer at the map port, so a command sent there could reach the wrong replica.
   if (op == Op::kReplicaCommand && (peer_.ask_only || !context_.access.policy()->may_command(sender)))
     return fail(EPERM);
   if (op == Op::kMapPut && !context_.access.policy()->may_put_map(sender, text)) return fail(EPERM);
@@ -123,7 +124,7 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, c
   }
 }
 
-// Not under server_mutex, because a disk that hangs must not keep the primary from resigning.
+// The query runs without server_mutex, because a hung disk must not keep the primary from resigning.
 Result<void> GatewayConnection::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
   MutexLock lock(context_.server_mutex);
   server::BrickServer* const server = context_.server;
@@ -146,7 +147,8 @@ Result<void> GatewayConnection::check_opening(const LinkOpening& opening, const 
 }
 
 Result<void> GatewayConnection::serve_link(server::Authenticated& client) {
-  unique_fd copy(::fcntl(socket(), F_DUPFD_CLOEXEC, 0));  // cut() keeps the original
+  // The link gets a duplicate, because cut() needs the original.
+  unique_fd copy(::fcntl(socket(), F_DUPFD_CLOEXEC, 0));
   if (!copy) return fail_errno();
   const auto link = SocketLink::make(std::move(copy), client.hello.client, std::move(client.tls));
   if (!link) return fail(link.error());
@@ -189,7 +191,7 @@ void GatewayConnection::cut() {
 
 void GatewayConnection::cut_unless_kept(const server::AccessPolicy& policy) {
   MutexLock lock(mutex_);
-  if (phase_ != Phase::kLink) return;  // a query looks by itself
+  if (phase_ != Phase::kLink) return;  // answer_queries() checks the policy for each query.
   if (policy.accepts_secret(info_)) secret_ended_ms_ = 0;
   else if (secret_ended_ms_ == 0) secret_ended_ms_ = boottime_ms();
   server::ConnectionInfo effective = info_;

@@ -12,13 +12,13 @@ namespace {
 constexpr int64_t kLinkProbeEveryMs = 1'000;
 constexpr int64_t kOlderReplicaPauseMs = 600'000;
 constexpr int64_t kAllSlowPauseMs = 60'000;
-constexpr int64_t kReferenceAnswerMs = 1'000;  // longer than any exchange on a fast path
+constexpr int64_t kReferenceAnswerMs = 1'000;  // This is longer than any exchange on a fast path.
 constexpr int64_t kQuickEchoMs = 20;
-constexpr uint16_t kEchoKiB = 9;  // more than a jumbo frame
+constexpr uint16_t kEchoKiB = 9;  // This is more than a jumbo frame.
 constexpr uint16_t kShortProbeKiB = 64, kLongProbeKiB = 1'024;
 constexpr uint16_t kReferenceType = 0x8000;
 
-// A message's type says how many KiB the answer is to have.
+// Sends `kib` KiB of filler. The message's type tells the peer how many KiB to send back.
 Result<void> send_filler(Link& link, uint16_t kib, uint16_t answer_kib) {
   return link.send(answer_kib, {std::vector<std::byte>(size_t{kib} << 10U)});
 }
@@ -30,7 +30,8 @@ Result<int64_t> exchange_ms(Link& link, uint16_t kib, uint16_t answer_kib, int64
   });
 }
 
-// It sends the long probe only if the short one is too slow, as it is across a long round trip.
+// Measures the rate in both directions. The long probe is sent only if the short one is too slow, which can also be
+// caused by a long round-trip time.
 Result<bool> has_fast_rate(Link& link, int64_t timeout_ms) {
   for (const uint16_t kib : {kShortProbeKiB, kLongProbeKiB}) {
     const int64_t limit_ms = int64_t{kib} * 1'024 / kSlowLinkBytesPerMs;
@@ -42,14 +43,16 @@ Result<bool> has_fast_rate(Link& link, int64_t timeout_ms) {
   return false;
 }
 
-// A quick echo saves the measurement. It shows that nothing waits for the path, even if that is slow.
+// A quick echo makes the measurement unnecessary. It shows that no data is queued on the path, so even a low rate does
+// no harm.
 Result<bool> is_path_fast(Link& link) {
   const auto echo_ms = exchange_ms(link, kEchoKiB, kEchoKiB, kLinkSendMs);
   if (!echo_ms) return fail(echo_ms.error());
   return *echo_ms <= kQuickEchoMs ? true : has_fast_rate(link, kLinkSendMs);
 }
 
-// Whether the peer has a fast path to `third`. One that is too old to be asked is taken to have one.
+// Returns true if the peer has a fast path to `third`. A peer whose release cannot answer this question is assumed to
+// have one.
 Result<bool> is_reference_fast(Link& link, const Id& third) {
   if ((link.features() & kLinkReferences) == 0) return true;
   return link.send(kReferenceType, {std::as_bytes(std::span(&third, 1))})
@@ -62,7 +65,7 @@ Result<void> answer_reference(Link& link, std::span<const std::byte> payload, co
   if (payload.size() != sizeof third) return fail(EPROTO);
   std::memcpy(&third, payload.data(), sizeof third);
   const auto dialed = dial(third, LinkKind::kProbe);
-  if (!dialed) return fail(dialed.error());  // which ends the link, and the primary soon asks again
+  if (!dialed) return fail(dialed.error());  // This ends the link, and the primary soon asks again.
   // The echo comes first because it fits into the socket, so a path that drops large frames cannot block the send.
   const bool is_fast = exchange_ms(**dialed, kEchoKiB, kEchoKiB, kReferenceAnswerMs) &&
                        has_fast_rate(**dialed, kReferenceAnswerMs) == true;

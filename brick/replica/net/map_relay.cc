@@ -12,7 +12,8 @@ void MapRelay::run_once(const std::stop_token& cut) {
   for (const ReplicaEntry& replica : directory_.replicas()) {
     if (is_same_replica(replica.id, directory_.identity().replica) || answered_[replica.id] == taken) continue;
     const auto offered = offer(replica, cut);
-    if (offered || offered.error().code == ESTALE) answered_[replica.id] = taken;  // ESTALE: its own is newer
+    // ESTALE means that the other replica has a newer map.
+    if (offered || offered.error().code == ESTALE) answered_[replica.id] = taken;
     else spdlog::debug("map_not_relayed replica={} error={}", replica.id.uuid(), offered.error().code);
   }
 }

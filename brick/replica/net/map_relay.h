@@ -9,13 +9,19 @@
 
 namespace voldfs::replica {
 
-// Passes this replica's map on to the others of its set, so that one that was away does not become primary with an old
-// map. One thread.
+// Forwards this replica's volume map (the volume's configuration) to the other replicas of its set. Without this, a
+// replica that was offline when the map changed could later become the primary with an outdated map.
+//
+// The Gateway owns one MapRelay, and calls run_once() every kMapRelayMs on a dedicated thread. Every replica offers its
+// map to all others, and a receiver rejects a map that is older than its own, so no coordination is needed. The class
+// is not thread-safe.
 class MapRelay {
  public:
+  // `directory` and `access` must outlive this object.
   MapRelay(store::BrickDirectory& directory, server::AccessControl& access) : directory_(directory), access_(access) {}
 
-  // Tries each replica that has not answered to the present map yet.
+  // Offers the current map to each replica that has neither accepted it nor rejected it as outdated. The call blocks on
+  // the network. `cut` cancels the connection attempts.
   void run_once(const std::stop_token& cut);
 
  private:
@@ -23,7 +29,8 @@ class MapRelay {
 
   store::BrickDirectory& directory_;
   server::AccessControl& access_;
-  std::map<Id, uint64_t> answered_;  // by replica: BrickDirectory::maps_taken() at that time
+  // For each replica, the value of BrickDirectory::maps_taken() for the last map that it has answered.
+  std::map<Id, uint64_t> answered_;
 };
 
 }  // namespace voldfs::replica

@@ -14,10 +14,11 @@ Result<std::unique_ptr<client::Connection>> connect_to_peer(const store::Identit
   options.client = self.replica;
   options.connect_timeout_ms = kLinkDialMs;
   options.source_address = source_address;
-  options.requires_tls = [] { return true; };  // refuses a handshake that is not sealed, as every replica's is
+  // This refuses a handshake that is not sealed. Every replica supports the sealed handshake.
+  options.requires_tls = [] { return true; };
   options.secret = policy.secret_of_links();
   auto connection = client::Connection::open(address, options, kind, 0, cut);
-  if (policy.is_guarded()) return connection;  // with another secret, a client could pose as the peer
+  if (policy.is_guarded()) return connection;  // With another secret, a client could pose as the peer.
   if (connection || connection.error().code != EACCES || policy.keyring.previous.empty()) return connection;
   options.secret = policy.keyring.previous;
   return client::Connection::open(address, options, kind, 0, cut);

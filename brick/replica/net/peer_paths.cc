@@ -48,7 +48,7 @@ Id PeerPaths::broken_port() const {
   return broken_port_;
 }
 
-// A path that carries nothing at all is left to the heartbeats.
+// Returns false for a path that carries nothing at all, because the heartbeats detect that.
 bool PeerPaths::loses_frames_to(const ReplicaEntry& peer) const {
   return client::passes_large_frames([&] {
            return connect_to_peer(directory_.identity(), *access_.policy(), source_address_, peer,

@@ -11,26 +11,36 @@
 
 namespace voldfs::replica {
 
-// Tests whether large frames pass between this replica and the others. Any thread.
+// Tests whether large network frames pass between this replica and the others of its set. A port with too small an MTU
+// passes heartbeats but drops transfers, so the heartbeats alone do not reveal it. A test has 9 KiB echoed on a new
+// connection (brick/client/path_probe.h). What is tested depends on the replica's role:
 //
-// A secondary tests its paths to the other secondaries every few seconds, because these carry only heartbeats until the
-// primary fails. That result serves the status alone.
+//   - A secondary tests its paths to the other secondaries every few seconds, because these paths may carry only
+//     heartbeats until the primary fails. The result is only shown in the status.
+//   - A primary with one secondary and an arbiter (a replica that only votes) tests its paths to both when its stream
+//     stalls, to find out whose port is broken. A primary with two secondaries uses LinkProbe instead.
 //
-// A primary with two secondaries compares its links to them (LinkProbe). One with a single secondary and a witness
-// cannot, so it tests the paths to those two when its stream stalls.
+// Each replica with data creates one PeerPaths at startup. The tests run on a background thread, and the accessors
+// return the latest results without waiting. Any thread may call any method.
 class PeerPaths {
  public:
-  // `primary` returns the primary's voter id, or none. It and the references must work until stop() has returned.
+  // `primary` returns the voter id of the current primary, or none. That function, `directory` and `access` must remain
+  // usable until stop() has returned. `source_address` is the local address to connect from, and may be empty.
   PeerPaths(store::BrickDirectory& directory, server::AccessControl& access, std::string source_address,
             std::function<Id()> primary);
 
   void stop() { thread_.join(); }
-  // The replicas, by their ids in the map, whose paths have failed the last test.
+
+  // Returns the secondaries whose paths dropped large frames in the last test, by their ids in the volume map. The list
+  // is empty on a primary.
   std::vector<Id> losing_frames() const;
 
-  // Has a primary test its paths, at most once a second. Does not wait.
+  // Requests a test because the primary's stream has stalled. The call does not wait, and at most one request per
+  // second takes effect.
   void note_stall();
-  // The replica whose network port has lost large frames in that test, or none. It may be this one.
+
+  // Returns the replica whose network port the primary's test has found to be broken, or none. That is this replica if
+  // both paths drop large frames, and the secondary if only its path does.
   Id broken_port() const;
 
  private:
@@ -45,7 +55,7 @@ class PeerPaths {
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::vector<Id> losing_frames_ GUARDED_BY(mutex_);
   Id broken_port_ GUARDED_BY(mutex_);
-  int64_t stalled_ms_ GUARDED_BY(mutex_) = 0;  // when note_stall() last asked for a test
+  int64_t stalled_ms_ GUARDED_BY(mutex_) = 0;  // When note_stall() last requested a test.
   BackgroundThread thread_;
 };
 

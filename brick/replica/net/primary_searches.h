@@ -10,14 +10,20 @@
 
 namespace voldfs::replica {
 
-// A mount that asks for the primary, as replicas tell each other of it.
+// A mount that is searching for the primary. Replicas send this structure to each other as it is in memory.
 struct Searcher {
   Id client;
-  uint64_t host = 0;  // a hash of its address; 0: the unix socket
+  uint64_t host = 0;  // A hash of the mount's address, or 0 if it uses the unix socket.
 };
 static_assert(sizeof(Searcher) == 24);
 
-// The clients that keep asking this replica who the primary is. They do that only while they have none. Any thread.
+// Tracks the clients that keep asking this replica who the primary is. A client does that only while it cannot reach a
+// primary. So if the set has a primary, such a search shows that the client is cut off from it, which the replicas' own
+// heartbeats cannot reveal.
+//
+// Each replica has one PrimarySearches. The Gateway creates an Entry for each connection that asks. The status shows
+// lasting(), and mounts() is sent to the other replicas, so that the primary can hand its role to a replica that more
+// clients reach (role/mount_reach.h). Any thread may call any method.
 class PrimarySearches {
   struct Search {
     Searcher searcher;
@@ -27,15 +33,18 @@ class PrimarySearches {
   };
 
  public:
-  // One connection's search, for as long as it lives and asks.
+  // Registers the search of one connection. The search counts while the Entry exists and the client has asked within
+  // the last kMountSilenceMs.
   class Entry {
    public:
-    // `may_mount`: the client is a mount, and a primary would admit it.
+    // Registers the first question. `may_mount` is true if the client is a mount that a primary would admit. `all` must
+    // outlive this object.
     Entry(PrimarySearches& all, const Id& client, const std::string& address, bool may_mount);
     ~Entry();
     Entry(const Entry&) = delete;
     Entry& operator=(const Entry&) = delete;
 
+    // Notes that the client has asked again.
     void note_question();
 
    private:
@@ -43,13 +52,19 @@ class PrimarySearches {
     std::list<Search>::iterator at_;
   };
 
-  // The addresses of those that have searched for longer than a failover takes. The unix socket's is empty.
+  // Returns the addresses of the clients that have been searching for longer than a failover takes (kLastingSearchMs).
+  // The unix socket is represented by an empty string.
   std::set<std::string> lasting() const;
-  // All that may mount, however short their search.
+
+  // Returns all searching mounts that a primary would admit, however recently they have started to search.
   std::vector<Searcher> mounts() const;
 
-  // These mounts do not reach this replica. It misses them until one of them, or of their hosts, asks.
+  // Records the mounts that could not reach this replica, when it steps down as the primary for their sake. The list
+  // replaces the previous one. It is cleared as soon as one of these mounts, or another client on the same host, asks
+  // this replica for the primary.
   void miss(std::vector<Searcher> mounts);
+
+  // Returns true while the list of miss() is not empty, which means that this replica may still be cut off.
   bool misses_mounts() const;
 
  private:

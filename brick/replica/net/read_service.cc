@@ -8,7 +8,8 @@ namespace voldfs::replica {
 
 ReadService::ReadService(const CopyReader& read, const server::Peer& peer, server::ConnectionInfo info)
     : read_(read), is_offered_(read && peer.same_host && !peer.ask_only), info_(std::move(info)) {
-  info_.role = server::ConnectionInfo::Role::kMount;  // the address lists do not apply to a monitor
+  // The client is checked as a mount, because the address lists do not apply to monitoring connections.
+  info_.role = server::ConnectionInfo::Role::kMount;
 }
 
 Result<void> ReadService::answer(const wire::RequestView& request, const server::AccessPolicy& policy,

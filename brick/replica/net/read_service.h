@@ -10,24 +10,32 @@
 
 namespace voldfs::replica {
 
-// As read_copy().
+// Reads from this replica's copy of a file, and returns the number of bytes read. See read_copy() in
+// stream/copy_read.h.
 using CopyReader = std::function<Result<size_t>(const wire::CopyReadBody& request, std::span<std::byte> into)>;
 
-// Answers the kRead requests of one connection without a session. That connection's thread only.
+// Answers the kRead requests with which a mount reads file data from a secondary on its own server, so that the data
+// does not cross the network (docs/design/local-reads.md). A secondary runs no brick server, so these requests arrive
+// on a connection without a session. This class checks the client's access and manages the buffer. The CopyReader
+// checks that the copy has the requested version.
+//
+// GatewayConnection creates one ReadService for each such connection, and uses it only on that connection's thread.
 class ReadService {
  public:
-  // `read` is empty at a witness.
+  // `read` must outlive this object. It is empty on an arbiter, which stores no files.
   ReadService(const CopyReader& read, const server::Peer& peer, server::ConnectionInfo info);
 
-  // The reply's payload is valid until the next call. EPERM: the client is on another host, or there is no copy.
-  // EACCES: the primary would not keep such a connection of a mount.
+  // Reads the requested data into `reply`, whose payload is valid until the next call. Fails with EPERM if the client
+  // is on another host or has connected to the map port, or if this replica stores no files. Fails with EACCES if
+  // `policy` would not allow a mount on this connection, and with EINVAL if the read is too large. Errors of the
+  // CopyReader are passed on.
   Result<void> answer(const wire::RequestView& request, const server::AccessPolicy& policy, wire::ReplyBuilder& reply);
 
  private:
   const CopyReader& read_;
   const bool is_offered_;
   server::ConnectionInfo info_;
-  server::LaneCpu cpu_;
+  server::LaneCpu cpu_;  // For small reads, this makes the thread follow the client's CPU.
   std::vector<std::byte> buffer_;
 };
 

@@ -17,7 +17,7 @@ namespace voldfs::replica {
 namespace {
 
 struct LinkFrameHeader {
-  uint32_t size;  // of the payload
+  uint32_t size;  // The size of the payload in bytes.
   uint16_t type;
   uint16_t reserved;
 };
@@ -106,7 +106,7 @@ Result<void> SocketLink::fill(size_t wanted, int64_t deadline_ms) {
   return {};
 }
 
-// Does not wait. 0: nothing is there.
+// Receives the bytes that are available without waiting, and returns their number, which may be 0.
 Result<size_t> SocketLink::receive_ready(std::span<std::byte> into) {
   if (!tls_) return receive_from_socket(into);
   for (;;) {
@@ -124,7 +124,7 @@ Result<size_t> SocketLink::receive_from_socket(std::span<std::byte> into) {
   return static_cast<size_t>(more);
 }
 
-// EAGAIN: the deadline or wake() came first.
+// Waits for input. Fails with EAGAIN if the deadline passes or wake() is called first.
 Result<void> SocketLink::await_input(int64_t deadline_ms) {
   const int64_t left_ms = deadline_ms - boottime_ms();
   if (left_ms <= 0) return fail(EAGAIN);

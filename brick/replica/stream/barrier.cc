@@ -33,7 +33,7 @@ void Barrier::freeze() {
 
 void Barrier::thaw() {
   const MutexLock lock(mutex_);
-  CHECK(is_frozen_ && under_way_.empty());  // nothing changes beside a checkpoint or the last round of a heal
+  CHECK(is_frozen_ && under_way_.empty());  // Nothing changes during a checkpoint or the last round of a heal.
   is_frozen_ = false;
   thawed_.notify_all();
 }

@@ -10,7 +10,8 @@
 namespace voldfs::replica {
 namespace {
 
-// One that is not awaited would have no vote if its source differed.
+// Only an awaited secondary may get updates that copy data. Any other would have no vote in the conflict that arises if
+// its copy of the source differs.
 bool takes_copies(const FollowerState& follower, uint64_t link_features) {
   return follower.is_awaited && (link_features & kLinkCopies) != 0;
 }
@@ -89,7 +90,7 @@ CommitTracker::Tally CommitTracker::tally(const RangeDigest& own) const {
 
 bool CommitTracker::do_all_take_copies() const {
   const MutexLock lock(mutex_);
-  if (is_closed_) return false;  // nobody would settle a refusal
+  if (is_closed_) return false;  // The term is over, so a conflict could not be resolved.
   return std::ranges::all_of(followers_, [&, first = buffer_.first().index](const auto& each) {
     const Entry& follower = each.second;
     return follower.is_streaming ? takes_copies(follower, follower.features) : follower.kept_after < first;
@@ -131,7 +132,7 @@ bool CommitTracker::drain(int64_t timeout_ms) {
 
 bool CommitTracker::is_serving() const {
   const MutexLock lock(mutex_);
-  // One that is away and cannot be removed holds every reply back as well.
+  // Replies also wait for a disconnected secondary that cannot be removed, so only connected secondaries count.
   const auto is_there = [](const auto& follower) { return follower.second.is_awaited && follower.second.is_streaming; };
   const auto there = static_cast<size_t>(std::count_if(followers_.begin(), followers_.end(), is_there));
   return !is_closed_ && in_sync_ >= minimum_ && there + 1 >= minimum_ && has_lease_();
@@ -232,7 +233,7 @@ void CommitTracker::take_report(const Id& voter, Report report) {
     follower.disk_moved_ms = follower.reported_ms;
   update_gate();
 
-  // Records that another secondary still lacks release nobody.
+  // Waking the waiters is useless if another secondary still lacks the records that this one has just applied.
   const bool was_last = all_awaited([&](const Entry& other) { return other.report.applied > before.applied; });
   const bool wakes = was_last || !has_advanced || was_congested || !before.syncing.empty() || is_closed_;
   lock.unlock();

@@ -15,7 +15,8 @@
 namespace voldfs::replica {
 namespace {
 
-// Size and mtime show what fsck has done to the copy. The id keeps a client out of the brick's own files.
+// Reads the file if it matches the granted version. Comparing the size and mtime detects changes that fsck has made to
+// the copy. Comparing the id keeps a client from reading the brick's internal files.
 Result<size_t> read_if_alike(int fd, const wire::CopyReadBody& request, std::span<std::byte> into) {
   struct stat stat {};
   if (::fstat(fd, &stat) != 0) return fail_errno();
@@ -41,7 +42,7 @@ Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::
                          std::span<std::byte> into) {
   const wire::CopyVersion& version = request.version;
   const InodeKey key{version.key_term, version.key_serial};
-  // A heal runs only between two streams, and so does a term as the primary.
+  // A heal or a term as the primary can only occur between two streams, so an unchanged stream number rules out both.
   const uint64_t stream = follower.stream_number();
   const auto has_version = [&] {
     const TreeState tree = copy.journal().state();

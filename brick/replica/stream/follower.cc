@@ -22,15 +22,18 @@ namespace voldfs::replica {
 
 namespace {
 
-constexpr uint16_t kPrefetchLane = 1, kDigestLane = 2;  // so that neither waits for an fsync, or for the other
+// Prefetches and digests have their own lanes in the task pool, so that they wait neither for an fsync nor for each
+// other.
+constexpr uint16_t kPrefetchLane = 1, kDigestLane = 2;
 
-// None: the update is not of one regular file.
+// Returns the key of the regular file that the update changes, or none if the update is about something else.
 InodeKey changed_file(const RecordView& record) {
   const auto update = decode_update(record.body);
   return update && S_ISREG(update->inodes[0].stat.mode) ? update->inodes[0].key : InodeKey{};
 }
 
-// A primary of release 0.3.0 or earlier names only the entry of a link. NameSuspects needs the file too.
+// For a hard link, a primary of release 0.3.0 or earlier lists only the new entry as an item, but NameSuspects needs
+// the file too. Returns both items in that case, and otherwise nothing.
 std::vector<Item> with_linked_file(const Tree& tree, const RecordView& record, std::span<const Item> items) {
   const bool is_link = !record.body.empty() && record.body[0] == static_cast<std::byte>(TreeUpdate::Op::kLink);
   const auto update = is_link && items.size() == 1 ? decode_update(record.body) : fail(ENOENT);
@@ -38,7 +41,7 @@ std::vector<Item> with_linked_file(const Tree& tree, const RecordView& record, s
   return {items[0], {Item::Kind::kAttributes, update->inodes[1].key}};
 }
 
-// The copies of a marked inode are compared when this replica is back in sync.
+// Marks the file as tied, so that its copies are compared when this replica is back in sync.
 void mark_tied(LocalCopy& copy, const InodeKey& file) {
   QuarantineEntry entry{.path = path_of(copy.tree(), file),
                         .reason = "A client has copied this file, and the primary has read other bytes.",
@@ -82,7 +85,7 @@ Error Follower::serve(Link& link, const std::function<bool()>& is_current) {
     const bool holds_up_writers = copy_.tree().unwritten_bytes() > kUnwrittenBytesMax;
     const std::shared_ptr<Link> relay = from_middle_.link();
     if (const auto sent = report(link); !sent) return sent.error();
-    // A tail waits for the middle, and looks at the primary's link in between.
+    // The tail of a chain blocks on the link to the middle, and polls the primary's link in between.
     const auto message = link.receive(relay ? 0 : holds_up_writers ? kRecheckMs : kReportEveryMs);
     const auto relayed = relay && !message ? relay->receive(kRecheckMs) : fail(EAGAIN);
     if (!is_current()) return Error(ESTALE);
@@ -125,7 +128,7 @@ Result<void> Follower::take_records(Link& link, UpdateApplier& applier, std::spa
     if (!record) return fail(record.error());
     const Position next = record->header.position;
     if (next.term > opening_.term) return fail(EPROTO);
-    // After a chain the primary goes on from this replica's last report.
+    // When a chain ends, the primary resumes from this replica's last report, so some records may arrive twice.
     if (next.index <= position_.index && (link.features() & kLinkChain)) continue;
     const bool opens_term = record->header.kind == RecordKind::kTerm;
     if (next.index != position_.index + 1 || (opens_term ? next.term <= position_.term : next.term != position_.term))
@@ -148,7 +151,7 @@ Result<void> Follower::apply(UpdateApplier& applier, const RecordView& record) {
   switch (record.header.kind) {
     case RecordKind::kUpdate: return apply_update(applier, record, *items);
     case RecordKind::kTerm:
-      await_syncs();  // the new primary may replay a reply that has waited for one
+      await_syncs();  // The new primary may replay a reply that was waiting for one of these syncs.
       break;
     case RecordKind::kCover:
       if (record.body.empty()) start_cover(position.index, std::move(*items));
@@ -198,8 +201,8 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
     spdlog::warn("update_refused position={}", position);
     refused_ = {opening_.term, position_, conflicting_items(record), applied->value_or(Conflict{}),
                 is_confirmed(record)};
-    // A refusal can be lost without a majority, so a comparison judges the source. The target's digest says nothing of
-    // it.
+    // A conflict can be lost without a majority against this copy, so the source is left to a later comparison instead
+    // of being repaired. The stored digest of the target says nothing about the source.
     if (const auto source = copied_range(record.body))
       refused_ = {opening_.term, position_, {items.begin(), items.end()}, {}, false, source->file};
     if (!may_refuse_) accept_repair();
@@ -211,11 +214,11 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   } else {
     journal.invalidate(Condition::kInexact, items);
   }
-  CHECK(refused_ || !copy_.is_exact());  // Prefix: it takes no further record
+  CHECK(refused_ || !copy_.is_exact());  // Prefix: the copy accepts no further record.
   return fail(EUCLEAN);
 }
 
-// A file whose repair will replace all of it need not take its updates.
+// A failed update of such a file can be ignored, because the repair will replace the whole file.
 bool Follower::is_withheld(const RecordView& record) const {
   return copy_.quarantine().mark_of(changed_file(record)) == Mark::kWithheld;
 }
@@ -247,7 +250,8 @@ void Follower::start_cover(uint64_t index, std::vector<Item> items) {
   });
 }
 
-// Without the digest the primary has the copies compared, which finds and tells the cause.
+// If the range cannot be read, no digest is sent. The primary then has the copies compared, which finds and reports the
+// cause.
 Result<void> Follower::start_digest(uint64_t index, std::span<const std::byte> body) {
   const auto range = whole_struct<FileRange>(body);
   if (!range || !range->is_valid() || range->size > kComparedCopyMax) return fail(EPROTO);
@@ -307,7 +311,7 @@ Result<void> Follower::report(Link& link) {
   }
   for (const RangeDigest& digest : digests)
     if (auto sent = link.send(kStreamDigest, {struct_bytes(digest)}); !sent) return sent;
-  // Afterwards, so that a sync that has failed is never reported as done.
+  // This check comes after reading syncing_, so that a failed sync is never reported as finished.
   if (!copy_.is_exact()) return fail(EUCLEAN);
   reported_ms_ = boottime_ms();
   return send_report(link, report);

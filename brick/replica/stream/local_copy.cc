@@ -37,7 +37,7 @@ void LocalCopy::accept_repair(std::span<const Item> items, const Reason& reason)
     const auto inode = tree_->open_inode(item.inode, O_PATH);
     return inode && tree_->ctimes().unverified_level(inode->get(), item.inode) == UnverifiedLevel::kAll;
   });
-  // First, because a heal may follow the invalidation at once.
+  // The damage is marked first, because a heal may start as soon as the journal demands one.
   mark_damaged(*tree_, *quarantine_, items, is_modified_out_of_band ? Reason(kOutOfBandReason) : reason);
   std::vector<Item> whole;
   whole.reserve(items.size());

@@ -19,10 +19,22 @@
 
 namespace voldfs::replica {
 
-// A data replica's tree and what records its history. It outlasts the replica's roles. Any thread.
+// Owns one replica's copy of the files, together with the state that replication keeps about it:
+//
+//   Tree           gives access to the files by inode keys, which are the same on all replicas.
+//   Journal        stores the copy's position in the stream of changes, and logs what has changed or may change.
+//   Quarantine     records damage, and keeps the data that a repair has replaced.
+//   ResendBuffer   holds the newest records of the stream in memory.
+//   Prefetcher     reads from the disk what an upcoming change will need.
+//
+// The replica opens one LocalCopy at startup (an arbiter stores no files and has none). The Sequencer uses it while the
+// replica is the primary, and the Follower while it is a secondary. The object outlives these roles, so that a failover
+// keeps the position and the buffered records. Any thread may call any method.
 class LocalCopy {
  public:
-  // `root` and `dot` are borrowed. `host_boot` tells whether the page cache has lived on since the last run.
+  // Opens the copy. `root` is the brick's directory and `dot` is its `.voldfs` directory; both descriptors must stay
+  // open while the object exists. `host_boot` is the server's boot id, which reveals whether the page cache has
+  // survived since the last run.
   static Explained<std::unique_ptr<LocalCopy>> open(int root, int dot, const Id& host_boot);
   LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal, std::unique_ptr<Quarantine> quarantine);
   ~LocalCopy() { await_checkpoints(); }
@@ -30,23 +42,32 @@ class LocalCopy {
   Tree& tree() { return *tree_; }
   Journal& journal() { return *journal_; }
   Quarantine& quarantine() { return *quarantine_; }
+
+  // Returns references to the parts that are needed to compare this copy with those of other replicas.
   ComparedCopy as_compared_copy() { return {*tree_, *quarantine_, sweeps_, journal_->changes()}; }
   Prefetcher& prefetcher() { return prefetcher_; }
   ResendBuffer& buffer() { return buffer_; }
+
+  // Returns true if the tree is exactly at the journal's position, which is required to apply further records.
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
 
-  // Takes this copy of the items for damaged. A heal then compares their whole inodes, and keeps what it replaces.
-  // A sweep looks for more. Syncs.
+  // Marks this copy of `items` as damaged, and requests a heal from the primary. That heal compares the whole inodes,
+  // and saves what it replaces in the quarantine. The method also requests a sweep (a comparison of all metadata) to
+  // find further damage. It waits for the disk.
   void accept_repair(std::span<const Item> items, const Reason& reason);
 
-  // Tells the administrator of damage that is of no single inode, unless that was the last thing told.
+  // Tells the administrator about damage that belongs to no single inode, by a log line and a quarantine entry. No
+  // entry is added if the newest one already has the same path and reason.
   void report_damage(const std::string& path, const std::string& reason);
 
-  // Call in the stream's order, with no change under way. It completes in the background, and then calls `done`.
+  // Starts a checkpoint, which makes the tree durable up to `position`. It finishes on a background thread, which then
+  // calls `done` (if not empty), even after a failure. REQUIRES: calls follow the order of the stream, and no change is
+  // in progress.
   void begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done);
   bool is_checkpointing() { return !checkpoints_.is_idle(); }
   void await_checkpoints() { checkpoints_.await_idle(); }
-  // The last one that this process has completed.
+
+  // Returns the position of the last checkpoint that this process has completed, or zero if there is none.
   Position checkpointed() const;
 
  private:

@@ -7,69 +7,94 @@
 #include "brick/replica/stream/record.h"
 #include "brick/server/state/replica_set.h"
 
-// What a primary and a secondary tell each other (docs/reference/replica-stream.md).
+// The messages that the primary of a replica set and its secondaries exchange (docs/reference/replica-stream.md).
+//
+// The primary starts a kStream, kHeal or kVerify link with an Opening, and the secondary answers with a Greeting. On a
+// kStream link the primary then sends records, which describe its changes, and the secondary sends Reports. A kRelay
+// link between two secondaries starts with an Opening too, but has no Greeting. The structures with a static_assert are
+// sent as they are in memory, so their layout must not change.
 namespace voldfs::replica {
 
-// The first two begin a primary's links, but those for votes and probes. A kRelay link has no greeting.
+// The message types. Each comment describes the payload.
 enum StreamMessage : uint16_t {
-  kStreamOpening = 256,   // Opening; then on a kVerify link items that are to be healed, on a kRelay link a Position
-  kStreamGreeting = 257,  // Greeting
-  kStreamRecords = 258,   // u64: no replica needs the records up to this index again; then records
-  kStreamReport = 259,    // ReportHead; then u64 each: the indexes of the syncs under way, ascending
-  kStreamProbe = 260,     // bytes without meaning, which a path that drops large frames does not deliver
-  kStreamMiddle = 261,    // Id: the voter from which to take the next records; none: from the primary again
-  kStreamDigest = 262,    // RangeDigest
+  // An Opening. On a kVerify link, items that need a heal may follow. On a kRelay link, a Position follows.
+  kStreamOpening = 256,
+  kStreamGreeting = 257,  // A Greeting.
+  // A u64 index up to which no replica needs the records again, followed by any number of whole records.
+  kStreamRecords = 258,
+  // A ReportHead, followed by Report::syncing as u64 values.
+  kStreamReport = 259,
+  // Filler bytes, which a network path that drops large frames fails to deliver.
+  kStreamProbe = 260,
+  // The voter id of the secondary that will relay the next records, or zeros if the primary sends them again.
+  kStreamMiddle = 261,
+  kStreamDigest = 262,  // A RangeDigest.
 };
 
+// Identifies the primary's term, so that a secondary can reject a primary that has been replaced.
 struct Opening {
-  Id lineage;
+  Id lineage;  // The random id of the replica set.
   uint64_t term;
-  uint64_t attempt;  // ascends within the term, so that a link that was delayed cannot displace a newer one
+  uint64_t attempt;  // Increases within a term, so that a delayed link cannot displace a newer one.
 };
 static_assert(sizeof(Opening) == 32);
 
+// The secondary's answer to an Opening. The primary decides from it whether the secondary can continue with the stream
+// or needs a heal. Each flag is 0 or 1.
 struct Greeting {
+  // kOtherTerm means that the secondary does not follow this term, or has seen a later attempt. kUnavailable means that
+  // it cannot take the link at present, for example because it is stopping or its disk has failed.
   enum class Answer : uint8_t { kAccepted = 1, kOtherTerm = 2, kUnavailable = 3 };
 
-  Position position;
+  Position position;  // How far the secondary's copy has come.
   Answer answer;
-  Condition condition;
-  uint8_t is_full;       // 1: an update has failed for lack of room
-  uint8_t has_refused;   // 1: it refuses the next record of this term, and an InodeKey follows: the conflict's obstacle
-  uint8_t is_confirmed;  // 1: a stored digest vouches for the size of the file whose update it refuses
-  uint8_t may_defer;     // 1: its disk has all that it has synced, so a heal may be provisional
+  Condition condition;  // How reliably the copy matches `position`.
+  uint8_t is_full;      // An update has failed for lack of disk space.
+  // The next record of this term conflicts with the secondary's copy. The greeting is then followed by the InodeKey of
+  // the inode that is in the way, or by zeros.
+  uint8_t has_refused;
+  uint8_t is_confirmed;  // A stored digest confirms the secondary's size of the file in the refused update.
+  // The disk still has everything that the secondary has synced. After a total power loss, a heal may therefore leave
+  // the comparison of unsynced data for later (a provisional heal).
+  uint8_t may_defer;
   uint8_t reserved[2];
 };
 static_assert(sizeof(Greeting) == 24);
 
-// What a secondary has read for a kCover record with a FileRange. It comes before the report that completes the record.
+// The digest of the bytes that a secondary has read for a kCover record with a FileRange, which is the source of an
+// upcoming copy. It is sent before the report that shows the record as complete.
 struct RangeDigest {
-  uint64_t index;  // of the record
+  uint64_t index;  // The index of the kCover record.
   uint64_t digest;
 };
 static_assert(sizeof(RangeDigest) == 16);
 
+// The fixed-size part of a Report.
 struct ReportHead {
-  uint64_t applied = 0;   // index
-  Position checkpointed;  // of the last checkpoint that is complete
-  uint64_t unwritten_bytes = 0;
-  server::ReplicaSet::Room room;
-  uint64_t is_stopping = 0;  // 1: it asks to be removed
+  uint64_t applied = 0;           // The index of the last record that was applied.
+  Position checkpointed;          // The position of the last completed checkpoint.
+  uint64_t unwritten_bytes = 0;   // The data in the page cache that is not written back yet.
+  server::ReplicaSet::Room room;  // The size and free space of the secondary's file system.
+  uint64_t is_stopping = 0;       // 1 if the secondary is shutting down and asks to be removed.
 };
 static_assert(sizeof(ReportHead) == 88);
 
-// How far a secondary has come.
+// Tells the primary how far a secondary has come.
 struct Report : ReportHead {
+  // The indexes of the applied records whose sync or prefetch is still running, in ascending order.
   std::vector<uint64_t> syncing;
 
-  // Whether it has applied every record up to `index`, and finished the syncs among them.
+  // Returns true if the secondary has applied every record up to `index`, and has finished the syncs among them.
   bool has_completed(uint64_t index) const { return applied >= index && (syncing.empty() || syncing.front() > index); }
 };
 
 Result<void> send_report(Link& link, const Report& report);
-Result<Report> parse_report(const Message& message);  // EPROTO
 
-// The payload of the next message. EPROTO: it has another type. ETIMEDOUT.
+// Fails with EPROTO if the message is not a well-formed report.
+Result<Report> parse_report(const Message& message);
+
+// Receives the next message and returns its payload, which is valid until the link receives again. Fails with EPROTO if
+// the message has another type, with ETIMEDOUT if none arrives in time, or with the link's error.
 Result<std::span<const std::byte>> expect_message(Link& link, StreamMessage type, int64_t timeout_ms);
 
 }  // namespace voldfs::replica

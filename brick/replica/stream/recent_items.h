@@ -15,8 +15,13 @@
 
 namespace voldfs::replica {
 
-// What all replicas have read for a change in the last kRecentMs or less, and so should have in memory. One item
-// displaces another. Any thread.
+// Remembers which items (directory entries, inodes and ranges of files) all replicas have prefetched recently, and so
+// probably still have in memory. Prefetching costs a change a round trip to the secondaries. The primary's Sequencer
+// therefore skips it if has() is true, and calls note() after each prefetch.
+//
+// The class is a lock-free, direct-mapped table of hashes, so a new item may evict another one. Each hash includes the
+// number of the current period of kRecentMs, which expires all entries without any cleanup. A wrong answer only costs
+// time. Any thread may call any method.
 class RecentItems {
  public:
   bool has(const Item& item) const {
@@ -27,7 +32,9 @@ class RecentItems {
   }
 
  private:
-  // A tag for each page that is written in part. Otherwise one stands for the name, or for a stretch of the file.
+  // Returns the two hashes that represent an item, which may be equal. Each page that is only partly written gets its
+  // own tag, because such a page has to be read first. Otherwise one tag stands for the name, or for a stretch of
+  // kRecentStretchBytes of the file.
   static std::array<uint64_t, 2> tags_of(const Item& item) {
     const auto tag_of = [&](uint64_t edge) {
       const bool is_partial = edge % kPrefetchedPageBytes != 0;

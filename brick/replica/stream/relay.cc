@@ -21,7 +21,7 @@ Error RelaySender::send_after(Link& link, Position position, const std::function
   std::optional<ResendBuffer::Cursor> cursor;
   for (int64_t sent_ms = boottime_ms(); boottime_ms() - sent_ms < kStreamSilenceMs;) {
     std::optional<ResendBuffer::Slice> slice;
-    // The tail may be ahead at first.
+    // The tail may be ahead of the middle at first. In that case, wait until the buffer has reached its position.
     if (buffer_.last().index >= position.index) {
       if (!cursor) cursor = buffer_.find(position);
       if (cursor) slice = buffer_.read(*cursor);

@@ -11,8 +11,8 @@
 
 namespace voldfs::replica {
 
-// Mapped, because malloc would keep the memory of a full buffer in the arenas of many threads. Bytes below `used` never
-// change, so readers need no lock for them.
+// The memory comes from mmap, because malloc would retain the memory of a full buffer in the arenas of many threads.
+// The bytes below `used` never change, so readers need no lock for them.
 struct ResendBuffer::Chunk {
   Chunk() {
     void* const memory = ::mmap(nullptr, kChunkBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -25,8 +25,8 @@ struct ResendBuffer::Chunk {
 
   std::byte* bytes;
   size_t used = 0;
-  size_t charged = 0;     // with what its records copy
-  Position before, last;  // the first record follows `before`
+  size_t charged = 0;     // This is `used` plus the bytes that the records copy between files.
+  Position before, last;  // The positions just before the first record, and of the last record.
 };
 
 void ResendBuffer::reset(Position last) {
@@ -54,7 +54,8 @@ void ResendBuffer::append(Position position, std::initializer_list<std::span<con
   if (copied_bytes != 0) last_copy_ = position.index;
 }
 
-// A cursor at the end of a chunk still names that chunk, so it goes only when a later record is not needed either.
+// A cursor at the end of a chunk still refers to that chunk. So a chunk is dropped only when a record of a later chunk
+// is no longer needed either.
 void ResendBuffer::trim(uint64_t index) {
   const MutexLock lock(mutex_);
   while (chunks_.size() > 1 && chunks_.front()->last.index < index) drop_oldest();

@@ -13,60 +13,81 @@
 
 namespace voldfs::replica {
 
-// The newest records of the stream, as they lie on the wire. A primary sends from it. A secondary keeps it too, so that
-// others can continue from it after an election. Any thread.
+// Holds the newest records of the replication stream in memory, in their wire format. A secondary that has merely
+// fallen behind, for example after a reconnect, can continue from this buffer and needs no heal (a comparison of the
+// files).
+//
+// Each replica with data has one buffer, in its LocalCopy. On the primary, the Sequencer appends records, and each
+// sending thread calls find() once and then read() repeatedly with its own Cursor. A secondary appends the records that
+// it has applied, so that it can relay them, or serve them after it has been elected. trim() frees the records that all
+// replicas have applied.
+//
+// Records are stored in chunks of kChunkBytes, and their bytes never change. A sender can therefore pass them to the
+// socket without a copy and without holding the lock. append() never waits: when the buffer has kChunksMax chunks, it
+// drops the oldest one. Any thread may call any method.
 class ResendBuffer {
   struct Chunk;
 
  public:
-  // Points between two records.
+  // A reader's place between two records.
   struct Cursor {
-    uint64_t chunk = 0;
-    size_t offset = 0;
-    uint64_t index = 0;  // of the record before it
+    uint64_t chunk = 0;  // The chunk's number, counted since the buffer was created.
+    size_t offset = 0;   // The byte offset of the next record in that chunk.
+    uint64_t index = 0;  // The index of the record before the cursor.
   };
-  // Whole records. They stay valid while the slice lives.
+
+  // A run of whole records. The bytes stay valid while the slice exists, even if the buffer drops the chunk.
   struct Slice {
     std::span<const std::byte> bytes;
     std::shared_ptr<const Chunk> owner;
-    bool has_more = false;
+    bool has_more = false;  // True if further records follow in the buffer.
   };
 
   explicit ResendBuffer(Position last) { reset(last); }
 
-  // Forgets all records. The next one follows `last`.
+  // Drops all records. The next record must follow `last`.
   void reset(Position last);
-  // The parts make one record of at most kChunkBytes. The bytes that it copies count against every
-  // bound, for they are as much work for a secondary.
+
+  // Appends the concatenation of `parts`, which must form one record of at most kChunkBytes with the next index. If the
+  // record tells the secondaries to copy data between files, `copied_bytes` is the size of that data. It counts toward
+  // the buffer's limits, because copying is as much work for a secondary as writing.
   void append(Position position, std::initializer_list<std::span<const std::byte>> parts, size_t copied_bytes = 0);
-  // Frees records up to `index`, by whole chunks.
+
+  // Frees the chunks whose records all precede `index`.
   void trim(uint64_t index);
 
-  // Where a replica at `position` continues. Nothing: the position is too old, or of another history.
+  // Returns where a replica at `position` continues. Returns nullopt if the buffer does not contain the position, for
+  // example because it is too old, or because the record with that index belongs to another term.
   std::optional<Cursor> find(Position position) const;
-  // The same for one that is known to have this history.
+
+  // Like find(), but does not check the term. Use it only for a replica that is known to have the same history.
   std::optional<Cursor> find_after(uint64_t index) const;
-  // The next records, perhaps none, and advances the cursor. Nothing: they are gone.
+
+  // Returns the next records (up to about kSliceBytes), and advances `cursor` past them. The slice is empty if there
+  // are no new records. Returns nullopt if the records have been dropped.
   std::optional<Slice> read(Cursor& cursor) const;
 
-  Position first() const;  // the oldest position that find() knows
+  // Returns the oldest position that find() accepts, which is the one just before the oldest record.
+  Position first() const;
   Position last() const;
-  // Whether a record after `index` copies bytes.
+
+  // Returns true if a record after `index` copies data between files.
   bool has_copy_after(uint64_t index) const;
-  // The memory of the chunks that hold records after `index`.
+
+  // Returns the total size of the chunks that contain records after `index`.
   size_t bytes_after(uint64_t index) const;
 
  private:
-  // The position with this index, and the place behind it.
+  // Returns the position of the record with this index, and a cursor just behind that record.
   std::optional<std::pair<Position, Cursor>> locate(uint64_t index) const;
   void add_chunk(Position before) REQUIRES(mutex_);
   void drop_oldest() REQUIRES(mutex_);
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  std::deque<std::shared_ptr<Chunk>> chunks_ GUARDED_BY(mutex_);  // never empty
-  std::vector<std::shared_ptr<Chunk>> spare_ GUARDED_BY(mutex_);
-  uint64_t dropped_ GUARDED_BY(mutex_) = 0;    // the number of the first chunk
-  uint64_t last_copy_ GUARDED_BY(mutex_) = 0;  // index
+  std::deque<std::shared_ptr<Chunk>> chunks_ GUARDED_BY(mutex_);  // There is always at least one chunk.
+  std::vector<std::shared_ptr<Chunk>> spare_ GUARDED_BY(mutex_);  // Free chunks, kept for reuse.
+  uint64_t dropped_ GUARDED_BY(mutex_) = 0;    // The number of chunks dropped, and so the number of chunks_.front().
+  uint64_t last_copy_ GUARDED_BY(mutex_) = 0;  // The index of the last record that copies data.
 };
 
 }  // namespace voldfs::replica

@@ -17,7 +17,8 @@ namespace voldfs::replica {
 
 namespace {
 
-// The first syncs a change, and the second finds its dirty-region record unused.
+// It takes two checkpoints to clean the dirty-region log after a change. The first syncs the change, and the second
+// finds that the change's log entry has not been used since.
 constexpr unsigned kCheckpointsToClean = 2;
 
 }  // namespace
@@ -45,7 +46,7 @@ Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t 
   await_backlog_space(data_bytes);
   Journal& journal = copy_.journal();
   for (bool is_prefetch_due = is_cold(items);; is_prefetch_due = false) {
-    // Inside the barrier, so that no checkpoint discards the records between this look and the change.
+    // The check runs inside the barrier, so that no checkpoint can discard the dirty-region entries before the change.
     const Ticket ticket = changes_.enter();
     if (!is_prefetch_due && journal.is_covered(items)) {
       const MutexLock lock(mutex_);
@@ -66,7 +67,7 @@ Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t 
   }
 }
 
-// The primary cannot see the caches of the secondaries, which no lookup and no read warms.
+// The primary's own cache is no guide, because lookups and reads do not warm the caches of the secondaries.
 bool Sequencer::is_cold(std::span<const Item> items) const {
   return is_prefetching_.load() && std::ranges::any_of(items, [this](const Item& item) {
            return !copy_.journal().is_new(item.inode) && !recent_.has(item);
@@ -91,7 +92,7 @@ void Sequencer::append(std::span<const Item> items, std::span<const std::byte> h
 }
 
 size_t Sequencer::await_turn_to_copy(size_t bytes) {
-  // Each piece queues anew, so it takes the turn of a small write.
+  // Each piece of a copy queues again, so it gets the priority of a small write.
   return commits_.gate().await_turn({monotonic_us(), kEagerBytes, /*is_divisible=*/true}, bytes);
 }
 
@@ -109,7 +110,8 @@ Result<SourceState> Sequencer::read_everywhere(const FileRange& range, const Ran
   const MutexLock lock(mutex_);
   if (!changed_inodes_.may_have_changed_after(range.file, position.index))
     return same != 0 ? SourceState::kOtherSuspect : SourceState::kOwnSuspect;
-  // They have read at different times. Each update has its own digest, and a majority settles its refusal.
+  // The file has changed, so the replicas may have read different versions. The copy can still go ahead with three
+  // replicas, because each update carries its own digest, and a majority resolves a conflict.
   return missing == 0 && same + different >= 2 ? SourceState::kShared : SourceState::kUnknown;
 }
 
@@ -162,10 +164,11 @@ Result<void> Sequencer::sync_everywhere(RecordKind kind, std::span<const Item> i
   const Ticket sync = syncs_.enter();
   const Result<void> synced = local();
   syncs_.leave(sync);
-  // The other two say that this kind of inode cannot be synced.
+  // EINVAL and EBADF only mean that this kind of inode cannot be synced.
   if (!synced && synced.error().code != EINVAL && synced.error().code != EBADF)
     note_failure(synced.error(), Condition::kLostCache, {});
-  // If the term ends first, no reply leaves here, and the secondaries finish their syncs before the next term.
+  // The result can be ignored. If the term ends first, this primary sends no reply, and the secondaries finish their
+  // syncs before they enter the next term.
   if (synced) commits_.await_synced(position.index);
   return synced;
 }
@@ -176,7 +179,7 @@ void Sequencer::disk_failed(Error error, std::span<const Item> items) {
 
 void Sequencer::note_failure(Error error, Condition at_best, std::span<const Item> items) {
   if (!has_failed_.exchange(true)) spdlog::warn("primary_disk_failed error={}", error.code);
-  failed_();  // first, so that no update is streamed on top of a change that none describes
+  failed_();  // This comes first, so that no update is streamed on top of a change that the stream does not describe.
   if (const store::RootScope root; !items.empty() && is_damage(error, copy_.tree().dot()))
     mark_damaged(copy_.tree(), copy_.quarantine(), items, kUnreadableReason);
   copy_.journal().invalidate(at_best, items);

@@ -19,7 +19,8 @@ size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t byt
   const int64_t begun_us = now_us_();
   if (waiters_.size() == 1 && begun_us - admitted_us_ > kRecheckMs * 1000) demand_ = {begun_us, 0};
   for (int64_t now_us = begun_us; is_limiting(now_us); now_us = now_us_()) {
-    if (now_us - admitted_us_ > kRecheckMs * 1000) admitted_bytes_ = 0;  // those writes have failed, or wait elsewhere
+    // Writes that were admitted this long ago and are not appended yet have failed, or are waiting elsewhere.
+    if (now_us - admitted_us_ > kRecheckMs * 1000) admitted_bytes_ = 0;
     const size_t piece = write.is_divisible ? std::min(bytes, window_bytes_ / 2 / kEagerBytes * kEagerBytes) : bytes;
     // Two pieces always fit, so that one travels while the other is written.
     if (place == waiters_.begin() &&
@@ -57,13 +58,13 @@ void StreamGate::confirmed(uint64_t index) {
   if (end == records_.begin()) return;
   const int64_t now_us = now_us_();
   for (auto record = records_.begin(); record != end; record = records_.erase(record)) {
-    // The backlog from before the gate began to limit says nothing of the window.
+    // A backlog that built up before the gate started to throttle says nothing about the right window size.
     if (is_limiting(now_us) && unconfirmed_bytes_ <= 2 * window_bytes_)
       adapt_window(record->second.bytes, now_us - record->second.appended_us);
     unconfirmed_bytes_ -= record->second.bytes;
     confirmed_while_open_ += record->second.bytes;
   }
-  // The stream has only paused.
+  // If the stream has become fast again, it had only paused, and the gate may resume throttling.
   const auto open_for_us = static_cast<uint64_t>(now_us - (open_until_us_ - kGateOpenUs));
   if (confirmed_while_open_ > (open_for_us + kGateSlowAfterUs) * kGateBytesPerUsMin) open_until_us_ = 0;
   wake_first();
@@ -71,7 +72,7 @@ void StreamGate::confirmed(uint64_t index) {
 
 void StreamGate::adapt_window(size_t bytes, int64_t delay_us) {
   constexpr int64_t kBaseSmoothing = 64;
-  // A delay that lasts with the least window is the path's own.
+  // A delay that persists at the minimum window is not caused by queueing, so the base delay moves toward it.
   if (window_bytes_ == kGateWindowMin) base_delay_us_ += (delay_us - base_delay_us_) / kBaseSmoothing;
   base_delay_us_ = std::min(base_delay_us_, delay_us);
   const bool is_queued = delay_us > base_delay_us_ + std::max(kGateQueueUs, base_delay_us_ / 2);

@@ -39,7 +39,7 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
       if (const auto sent = link.send(kStreamProbe, {kProbe}); !sent) return sent.error();
       probed_ms = boottime_ms();
     }
-    // All reports are taken before more is sent. Otherwise both ends could wait in a send.
+    // All reports are received before more is sent. Otherwise both ends could block in send().
     auto message = link.receive(slice->has_more ? 0 : kReportEveryMs);
     for (; message; message = link.receive(0)) {
       if (message->type == kStreamDigest) {
@@ -53,7 +53,8 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
       heard_ms = boottime_ms();
       const bool has_changed = report->checkpointed != last.checkpointed || report->is_stopping != last.is_stopping;
       last = static_cast<const ReportHead&>(*report);
-      // It may have got further through a middle. This comes first, because the report lets the buffer be trimmed.
+      // The secondary may have received later records through a relay. The cursor moves before take_report(), because
+      // the report allows the buffer to be trimmed.
       if (last.applied > cursor.index) cursor = buffer.find_after(last.applied).value_or(cursor);
       commits.take_report(link.peer(), std::move(*report));
       if (has_changed) on_change();

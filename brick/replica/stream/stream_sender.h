@@ -6,10 +6,15 @@
 
 namespace voldfs::replica {
 
-// The primary's end of a kStream link: sends the records from `cursor` on, unless the secondary is the tail of a chain,
-// and gives its reports to `commits`. Returns why the link has ended. ENOBUFS: the buffer has dropped records that were
-// not sent. `on_change` is called after a report that may change the view.
-// REQUIRES: the link is attached to `commits`
+// Runs the primary's end of the replication stream to one secondary, on that secondary's `peer` thread. It sends the
+// records in `buffer` from `cursor` on, and passes the secondary's progress reports to `commits`. While the secondary
+// gets its records from another secondary (see relay.h), the function sends only keepalives and probes. It calls
+// `on_change` after a report that may affect which replicas are in sync: the secondary has completed a checkpoint, or
+// is stopping.
+//
+// Blocks until the stream ends, and returns the reason: ENOBUFS if the buffer has dropped records that were not sent
+// yet, ETIMEDOUT if no report has arrived for kStreamSilenceMs, EPROTO for a malformed message, or the link's error.
+// REQUIRES: `link` is attached to `commits`.
 Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& buffer, CommitTracker& commits,
                   const std::function<void()>& on_change);
 

@@ -8,7 +8,7 @@ namespace voldfs::replica::views {
 
 Acceptor::Acceptor(const Id& self, Timing timing, const VoteRecord& stored, int64_t now_ms)
     : timing_(timing), record_(stored), stored_(stored) {
-  // The previous process may have granted a lease just before it ended. A lease of its own has ended with it.
+  // The previous process may have granted a lease just before it exited. A lease that it held itself ended with it.
   if (!stored.promised_to.is_none() && stored.promised_to != self)
     bound_until_ms_ = now_ms + timing.election_timeout_ms;
 }
@@ -18,7 +18,7 @@ bool Acceptor::can_store(int64_t now_ms) const {
 }
 
 void Acceptor::on_stored(const VoteRecord& record, int64_t now_ms) {
-  CHECK(record.promised >= stored_.promised && record.stamp() >= stored_.stamp());  // the file never goes back
+  CHECK(record.promised >= stored_.promised && record.stamp() >= stored_.stamp());  // The file never goes back.
   stored_ = record;
   has_failed_ = false;
   dirty_since_ms_.reset();
@@ -41,7 +41,7 @@ bool Acceptor::accept(const View& view, int64_t now_ms) {
 }
 
 void Acceptor::supersede(uint32_t generation, int64_t now_ms) {
-  // No primary has this term, so none can stream to this replica or heal it.
+  // No primary has this term, so no primary can stream to this replica or heal it.
   refuse_before(uint64_t{generation} << kGenerationShift, now_ms);
 }
 
@@ -56,7 +56,8 @@ void Acceptor::grant_lease(int64_t asked_ms, int64_t now_ms) {
 }
 
 int64_t Acceptor::lease_end_ms() const {
-  // After a restart, only the view file tells to whom we are bound.
+  // The grant is reported only once the promise is stored, because after a restart only the view file says to which
+  // primary this replica is bound.
   return stored_.has_promised(record_.promised, record_.promised_to) ? lease_end_ms_ : 0;
 }
 

@@ -10,7 +10,7 @@ namespace {
 
 bool has_all_acknowledged(Condition condition) { return condition > Condition::kLostCache; }
 
-// The greater, the better a candidate.
+// A greater score means a better candidate.
 auto score(const Contender& contender, const Id& successor) {
   return std::tuple(has_all_acknowledged(contender.tree.condition), contender.id == successor, contender.tree,
                     -contender.rank, contender.id);
@@ -42,7 +42,7 @@ bool PreVote::should_stand(const Contender& self, const View& view, const Id& su
   for (const Id& other : view.in_sync) {
     if (other == self.id) continue;
     const Heartbeat* reply = replies.find(other, started_ms_);
-    // A replica that is stopping calls itself unusable, and may come back with what we have lost.
+    // A replica that is stopping reports itself as unusable, but may return with the changes that this one has lost.
     if (reply == nullptr || (has_lost_cache && reply->report.condition == Condition::kUnusable)) {
       is_one_missing = true;
       continue;
@@ -56,7 +56,7 @@ bool PreVote::should_stand(const Contender& self, const View& view, const Id& su
 }
 
 Candidate::Outcome Candidate::count(const Replies& replies, Condition condition) const {
-  // With a worse tree or a newer view, the pre-vote might have ended otherwise.
+  // With a worse tree or a newer view, the pre-vote might have had a different result.
   if (condition < condition_) return Outcome::kLost;
   for (const auto& [from, reply] : replies.all()) {
     if (reply.report.stored.stamp() > base_.stamp()) return Outcome::kLost;
@@ -67,7 +67,7 @@ Candidate::Outcome Candidate::count(const Replies& replies, Condition condition)
     return reply != nullptr && reply->report.stored.has_promised(term_, self_);
   };
   if (is_election_quorum(base_, self_, has_promised)) {
-    // MAJORITY: the others cannot commit a view. Or ALONE_IS_QUORUM.
+    // MAJORITY: the voters that have not promised cannot commit a view. The exception is the rule ALONE_IS_QUORUM.
     CHECK(!is_write_quorum(base_, [&](const Id& voter) { return voter != self_ && !has_promised(voter); }) ||
           (base_.in_sync.size() == 1 && is_write_quorum(base_, [&](const Id& voter) { return voter == self_; })));
     return Outcome::kWon;

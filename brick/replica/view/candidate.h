@@ -10,33 +10,46 @@
 #include "brick/replica/view/replies.h"
 #include "brick/replica/view/view.h"
 
+// The two phases in which a replica gets elected as the primary of its set: PreVote and Candidate. ViewMachine creates
+// them in this order, and passes them the other replicas' latest replies to its heartbeats. Neither class does I/O or
+// is thread-safe.
 namespace voldfs::replica::views {
 
-// What candidates are compared by.
+// The properties by which possible candidates are compared.
 struct Contender {
   Id id;
   TreeState tree;
-  uint8_t rank = 0;
+  uint8_t rank = 0;  // The replica's place in the volume map. The lower rank wins a tie.
 };
 
-// Decides when an eligible replica without a primary stands. It changes no term, so a replica that is cut off or merely
-// second best disturbs nobody. Only replies to requests since its start count.
+// Decides whether an eligible replica that has no primary should become a candidate ("stand" for election). Starting a
+// new term would depose a working primary, so the replica first checks that it could win, as in Raft's pre-vote. A
+// replica that is cut off, or is only the second-best choice, therefore disturbs nobody. Only replies to requests that
+// were sent after the object's creation count.
 class PreVote {
  public:
   PreVote(Timing timing, int64_t now_ms) : timing_(timing), started_ms_(now_ms) {}
 
-  // `view` is the newest one known. `successor` may be none.
+  // Returns true if an election quorum would vote for `self`, and no better replica is eligible. `view` is the newest
+  // view that is known, and `successor` is the replica that a resigning primary has named, or none.
+  //
+  // Call it repeatedly. Unless `self` is the successor, it waits one heartbeat interval for replicas in sync that have
+  // not replied. If `self` has lost its page cache, it always waits Timing::lost_cache_wait_ms() for them, and never
+  // stands against a replica in sync that has kept its cache.
   bool should_stand(const Contender& self, const View& view, const Id& successor, const Replies& replies,
                     int64_t now_ms);
 
  private:
   Timing timing_;
   int64_t started_ms_;
-  // Waits for better candidates count from here, lest they run out while this replica is cut off itself.
+  // Since when a quorum has been willing to vote for this replica. The wait for better candidates is measured from
+  // here, so that it cannot expire while this replica itself is cut off.
   std::optional<int64_t> quorum_since_ms_;
 };
 
-// One attempt to win `term` and to continue from the view `base`.
+// One attempt to win `term` and to continue from the view `base`; this is the first phase of Paxos. The owner calls
+// count() after every event until the outcome is no longer kOpen. After a win it proposes first_view(), and after a
+// loss it starts over with a PreVote. `condition` is the state of the replica's files at the start of the attempt.
 class Candidate {
  public:
   enum class Outcome : uint8_t { kOpen, kWon, kLost };
@@ -47,9 +60,14 @@ class Candidate {
   uint64_t term() const { return term_; }
   const View& base() const { return base_; }
   Condition condition() const { return condition_; }
-  // Takes the candidate's own promise for granted. `condition` is that of its tree now.
+
+  // Counts the promises in `replies`, and assumes the candidate's own. `condition` is the current state of its files.
+  // The attempt is lost if a quorum is no longer possible, a reply shows a view that is newer than base(), or the
+  // condition has become worse.
   Outcome count(const Replies& replies, Condition condition) const;
-  // `new_boot` is used if the candidate has lost its cache.
+
+  // Returns base() as a view of the new term, with this replica as the primary. If the replica has lost its page cache,
+  // acknowledged changes may be missing. The view then gets `new_boot` as its boot id, and requires a scrub.
   View first_view(const Id& new_boot) const;
 
  private:

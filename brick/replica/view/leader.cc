@@ -47,7 +47,8 @@ bool Leader::is_in_contact(const Replies& replies, int64_t since_ms) const {
 void Leader::commit() {
   committed_ = newest_;
   if (newest_.old_voters.empty()) return;
-  // With the next view the new voters can elect without the old ones, so a lease from the old ones alone must end.
+  // In the next view the new voters can elect a primary without the old ones, so a lease that only the old voters have
+  // granted must end.
   lease_end_ms_ = 0;
   newest_.old_voters.clear();
   ++newest_.number;
@@ -55,7 +56,7 @@ void Leader::commit() {
 
 void Leader::extend_lease(const View& view, const Replies& replies) {
   const auto granted_until = [&](const Id& voter) -> int64_t {
-    if (voter == view.primary) return kForever;  // it steps down before it promises
+    if (voter == view.primary) return kForever;  // The primary steps down before it promises a term to another replica.
     const Heartbeat* reply = replies.find(voter);
     return reply != nullptr && reply->report.stored.has_promised(view.term, view.primary) ? reply->lease_end_ms : 0;
   };

@@ -8,8 +8,9 @@
 
 namespace voldfs::replica {
 
-// A point in a set's history. Two replicas that are exactly at one position have equal trees. Within a term, indexes
-// are consecutive.
+// A point in the history of a replica set. The primary numbers its changes with consecutive indexes, and `term`
+// identifies the election that chose this primary. Two replicas that are exactly at the same position have identical
+// trees of files. Positions are ordered by term, and then by index.
 struct Position {
   uint64_t term = 0, index = 0;
 
@@ -19,16 +20,21 @@ static_assert(sizeof(Position) == 16);
 
 using status::Condition;
 
+// What a replica knows about its own copy of the files. Elections compare these states, and prefer the greater one.
 struct TreeState {
-  Condition condition = Condition::kUnusable;
-  Position position;  // unless kExact: the last one at which it is known to have been
-  // It was killed, and another program has changed what that leaves uncertain. As primary it would copy that change.
+  Condition condition = Condition::kUnusable;  // How reliably the copy matches `position`.
+  // The copy's position if the condition is kExact. Otherwise it is the last position that the copy is known to have
+  // had.
+  Position position;
+  // True if the replica was killed, and another program has modified something in the brick that the kill left
+  // uncertain. As the primary, this replica would spread that modification, so it enters elections with a zero
+  // position.
   bool is_modified_out_of_band = false;
 
   auto operator<=>(const TreeState&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
-// For logs and the status.
+// Formats the position as "TERM.INDEX", for logs and the status.
 std::string to_string(const Position& position);
 
 }  // namespace voldfs::replica

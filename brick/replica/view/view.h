@@ -10,31 +10,40 @@
 
 namespace voldfs::replica {
 
-// A term holds its generation in the bits from here on.
+// A term is the number of an election. Its bits from this one upward hold the generation, which increases when an
+// administrator promotes a replica by force. Every term of a later generation is thus higher than all earlier terms.
 inline constexpr unsigned kGenerationShift = 45;
 
 inline uint32_t generation_of(uint64_t term) { return static_cast<uint32_t>(term >> kGenerationShift); }
 
-// Names a view within its lineage, and orders views.
+// Identifies a view within one replica set. Views are ordered by term, and then by number.
 struct ViewStamp {
   uint64_t term = 0, number = 0;
 
   auto operator<=>(const ViewStamp&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
-// Who leads a replica set, who has its data, and who decides on the next view. All replicas are named by voter ids.
+// The agreed configuration of a replica set: which replica is the primary, which replicas have all acknowledged data,
+// and which ones vote on the next view (docs/design/views.md). The primary proposes a new view whenever one of these
+// changes, and every replica stores the newest view that it has accepted.
+//
+// Replicas are identified by voter ids. A replica gets a new voter id whenever it is initialized, so that an empty disk
+// is never mistaken for the replica that had the data and made the promises.
 struct View {
-  Id lineage;           // random, from the founding of the set; replicas of another lineage are ignored
-  uint64_t term = 0;    // has at most one primary
-  uint64_t number = 0;  // grows with every view, also across terms
+  Id lineage;           // A random id from the creation of the set. Other lineages are ignored.
+  uint64_t term = 0;    // Each term has at most one primary.
+  uint64_t number = 0;  // Increases with every view, also across terms.
   Id primary;
-  std::vector<Id> in_sync;  // holds the primary; they need not be voters
+  // The replicas that every reply waits for, including the primary. Only they can be elected. They need not be voters.
+  std::vector<Id> in_sync;
   std::vector<Id> voters;
-  std::vector<Id> old_voters;  // not empty while the voters change: a quorum then needs both lists
-  uint32_t min_in_sync = 1;
-  Id boot;  // stands in for the host's boot id
-  bool owes_scrub = false;
-  Id founder;  // the first primary of this generation; tells two forced promotions apart
+  // The previous voters while the voters are being changed, and otherwise empty. A quorum is then needed in both lists.
+  std::vector<Id> old_voters;
+  uint32_t min_in_sync = 1;  // The primary sends no reply while fewer replicas are in sync.
+  // The set uses this id where a single brick uses its server's boot id. It changes when unsynced writes may be lost.
+  Id boot;
+  bool owes_scrub = false;  // True if names may have been lost, so that the set needs a scrub (an online fsck).
+  Id founder;               // The first primary of this generation. It distinguishes two forced promotions.
 
   uint32_t generation() const { return generation_of(term); }
   ViewStamp stamp() const { return {term, number}; }
@@ -46,10 +55,11 @@ struct View {
   friend bool operator==(const View&, const View&) = default;
 };
 
-// Whether the primary is in sync, there is a voter, and no list is too long or names a replica twice.
+// Returns true if the primary is in sync, there is a voter, min_in_sync is at least 1, and no list is too long or
+// contains a zero or duplicate id.
 bool is_well_formed(const View& view);
 
-// For logs.
+// Formats the view for logs, with abbreviated ids.
 std::string to_string(const View& view);
 
 }  // namespace voldfs::replica

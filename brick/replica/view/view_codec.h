@@ -8,14 +8,17 @@
 #include "brick/base/result.h"
 #include "brick/replica/view/heartbeat.h"
 
-// The bytes are described in docs/reference/replica-views.md. Decoding fails with EBADMSG.
+// Converts the state of the election protocol (heartbeat.h) to and from the bytes that are sent to other replicas and
+// stored in the view file. docs/reference/replica-views.md describes the formats. The decoders validate their input, so
+// that bad bytes cannot trip an assertion of the protocol, and fail with EBADMSG if it is malformed.
 namespace voldfs::replica::views {
 
-// Message types of a kVotes link. The side that has dialed sends the requests.
+// The message types of a kVotes link. Requests and replies are heartbeats, and the side that has connected sends the
+// requests.
 inline constexpr uint16_t kRequestType = 1;
 inline constexpr uint16_t kReplyType = 2;
-inline constexpr uint16_t kWatermarksType = 3;  // in both directions
-inline constexpr uint16_t kSearchesType = 4;    // behind a reply, with kLinkSearches
+inline constexpr uint16_t kWatermarksType = 3;  // Both sides send Watermarks.
+inline constexpr uint16_t kSearchesType = 4;    // With kLinkSearches, VoterOptions::searches may follow a reply.
 
 std::vector<std::byte> encode_record(const VoteRecord& record);
 Result<VoteRecord> decode_record(std::span<const std::byte> bytes);

@@ -72,7 +72,8 @@ Result<ViewFile> ViewFile::open(int folder) {
   auto file = open_log_file(folder, kFileName, O_RDWR);
   Result<Contents> contents = file ? read_newest_block(file->get()) : fail(file.error());
   if (!contents) return fail(contents.error());
-  // A sync alone would miss a page that a failed sync has marked clean. A full btrfs allows no more than that.
+  // The record is written again, because a sync alone would skip a page that an earlier failed sync has marked clean. A
+  // full btrfs may refuse the write, and then a sync has to suffice.
   if (auto written = write_vote(file->get(), *contents);
       !written && (written.error().code != ENOSPC || !sync_data(file->get())))
     return fail(written.error());

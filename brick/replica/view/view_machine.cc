@@ -62,7 +62,7 @@ void ViewMachine::on_reply(const Id& from, const Heartbeat& reply, int64_t now_m
 
 std::optional<Watermark> ViewMachine::on_watermark(Watermark mark, const Position& position, int64_t now_ms) {
   if (!is_behind(mark, position)) return std::nullopt;
-  // It may have stored any view of a term that it has forgotten.
+  // This replica may have stored any view of the term that it has forgotten.
   if (mark.promised > acceptor_.record().promised) mark.view = std::max(mark.view, {mark.promised, 0});
   floor_ = mark.joined(floor_.value_or(mark));
   step_down({}, now_ms);
@@ -70,7 +70,8 @@ std::optional<Watermark> ViewMachine::on_watermark(Watermark mark, const Positio
   return floor_;
 }
 
-// A tree without a position has given up its history, and is compared entirely. A forced promotion begins anew.
+// Returns true if this replica's state is older than `mark`. The checkpoint is ignored for a tree without a position,
+// which has discarded its history and will be compared in full. A mark from before a forced promotion does not count.
 bool ViewMachine::is_behind(const Watermark& mark, const Position& position) const {
   const VoteRecord& own = acceptor_.record();
   if (generation_of(own.stamp().term) > generation_of(mark.promised)) return false;
@@ -79,7 +80,8 @@ bool ViewMachine::is_behind(const Watermark& mark, const Position& position) con
   return own.promised < mark.promised || own.stamp() < mark.view || (has_checkpoint && position < mark.checkpoint);
 }
 
-// A replica that was rolled back may have forgotten any view. Once all other voters answer, it knows all that is left.
+// A replica that was rolled back may have forgotten any view. Once all other voters respond, it knows every view that
+// still exists.
 bool ViewMachine::abstains() const {
   if (!floor_) return false;
   const View* view = newest_view();
@@ -113,15 +115,15 @@ Explained<void> ViewMachine::force_promote(int64_t now_ms) {
 }
 
 void ViewMachine::advance(const TreeState& tree, int64_t now_ms) {
-  self_.tree = {tree.condition,
-                tree.is_modified_out_of_band ? Position{} : tree.position};  // so that an untouched one wins
+  self_.tree = {tree.condition, tree.is_modified_out_of_band ? Position{} : tree.position};  // Unmodified copies win.
   if (floor_ && !is_behind(*floor_, tree.position)) floor_.reset();
-  if (floor_) self_.tree.condition = std::min(tree.condition, Condition::kLostCache);  // so that nobody waits for it
+  // A rolled-back replica reports a lost cache, so that no other replica defers to it.
+  if (floor_) self_.tree.condition = std::min(tree.condition, Condition::kLostCache);
   replies_.drop_asked_before(now_ms - timing_.election_timeout_ms);
   if (candidate_) run_candidate(*candidate_, now_ms);
   if (leader_) run_leader(*leader_, now_ms);
   if (!candidate_ && !leader_) run_pre_vote(now_ms);
-  CHECK(!leader_ || (owns(leader_->term()) && !candidate_ && !pre_vote_));  // LEASE: it ends with a later promise
+  CHECK(!leader_ || (owns(leader_->term()) && !candidate_ && !pre_vote_));  // LEASE: a later promise ends the term.
   update_report(now_ms);
 }
 
@@ -154,13 +156,14 @@ bool ViewMachine::admit(const Id& from, const Report& report, int64_t now_ms) {
   return true;
 }
 
-// For a replica that enters a lineage or a generation: what it has heard so far may be of another.
+// This is called when the replica enters a lineage or a generation, because what it has heard so far may belong to
+// another one.
 void ViewMachine::forget_others() {
   replies_ = {};
   highest_term_ = 0;
 }
 
-// Null if this replica is blank.
+// Every reply is of this replica's lineage and generation (see admit()), so the stamps are comparable.
 const View* ViewMachine::newest_view() const {
   const std::optional<View>& own = acceptor_.record().view;
   if (!own) return nullptr;
@@ -176,7 +179,8 @@ bool ViewMachine::is_eligible(int64_t now_ms) const {
   const View* view = newest_view();
   if (view == nullptr || !view->is_in_sync(self_.id) || self_.tree.condition == Condition::kUnusable) return false;
   if (floor_ || acceptor_.record().is_superseded() || !acceptor_.can_store(now_ms)) return false;
-  // Worse candidates wait for one that is still connecting, but not for one that is cut off from the voters.
+  // Worse candidates should wait for a replica that is still connecting, but not for one that is cut off from the
+  // voters.
   if (now_ms - started_ms_ < timing_.election_timeout_ms) return true;
   return is_election_quorum(*view, self_.id, [&](const Id& voter) {
     const Heartbeat* reply = replies_.find(voter);
@@ -189,7 +193,7 @@ bool ViewMachine::owns(uint64_t term) const {
   return acceptor_.record().has_promised(term, self_.id) && highest_term_ <= term;
 }
 
-// A primary that is heard but hears nobody must not keep the voters bound.
+// A primary that can send but not receive must not keep the voters bound, or they could never elect another one.
 bool ViewMachine::wants_lease(int64_t now_ms) const {
   return leader_ && leader_->is_in_contact(replies_, now_ms - timing_.lease_ms());
 }
@@ -251,7 +255,7 @@ void ViewMachine::step_down(const Id& successor, int64_t now_ms) {
   if (acceptor_.record().promised_to == self_.id) acceptor_.release(successor, now_ms);
 }
 
-// Others hear of a term or a view only once its owner has stored it, so that no restart makes it use either again.
+// A replica announces its term or view only after it has stored it, so that it cannot reuse either after a restart.
 Claim ViewMachine::claim() const {
   const VoteRecord& stored = acceptor_.stored();
   if ((!leader_ && !candidate_) || stored.promised != acceptor_.record().promised) return Claim::kNone;

@@ -54,7 +54,7 @@ void VoteLinks::serve(Link& link) {
   if (is_stopped_) return;
   const auto channel = incoming_.emplace(incoming_.end());
   channel->link = &link;
-  changed_.notify_all();  // a peer has come up: dial it now
+  changed_.notify_all();  // A peer has started, so retry the outgoing links at once.
   lock.unlock();
   exchange(*channel, link);
   lock.lock();
@@ -95,11 +95,11 @@ void VoteLinks::keep_dialing(Channel& channel) {
   channel.has_ended = true;
 }
 
-// Returns when the link fails or falls silent. After a partition, a new connection works long before TCP would
-// retransmit on the old one.
+// Returns when the link fails or receives nothing for one election timeout. After a network partition, a new connection
+// works long before TCP would retransmit on the old one.
 void VoteLinks::exchange(Channel& channel, Link& link) {
   const bool is_outgoing = !channel.dialed.is_none();
-  std::optional<int64_t> asked_ms;  // of the last request
+  std::optional<int64_t> asked_ms;  // The time of the last request.
   Watermarks sent;
   bool owes_reply = false;
   bool has_warned = false;
@@ -129,7 +129,8 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
       handlers_.on_watermarks(link.peer(), *marks);
     }
     if (message->type == kSearchesType && handlers_.on_searches) handlers_.on_searches(link.peer(), message->payload);
-    if (message->type != (is_outgoing ? kReplyType : kRequestType)) continue;  // of a later version
+    // Skip the types that are handled above, and unknown types from newer releases.
+    if (message->type != (is_outgoing ? kReplyType : kRequestType)) continue;
     const Result<Heartbeat> heartbeat = decode_heartbeat(message->payload);
     if (!heartbeat) {
       if (!std::exchange(has_warned, true)) spdlog::warn("heartbeat_malformed replica={}", link.peer().hex());
@@ -143,7 +144,7 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
   }
 }
 
-// With the periodic replies, but not with each of the many that an election causes.
+// The rate limit lets the report follow each periodic reply, but not each of the many replies during an election.
 bool VoteLinks::send_searches(Link& link, int64_t& due_ms) const {
   if (!handlers_.searches || (link.features() & kLinkSearches) == 0 || boottime_ms() < due_ms) return true;
   due_ms = boottime_ms() + timing_.heartbeat_ms() / 2;

@@ -21,8 +21,9 @@
 namespace voldfs::replica {
 namespace {
 
-// Inode keys hold terms, so a new set must not repeat those of an earlier set on the same disk. It starts at the
-// milliseconds since 1970, which grow faster than terms do, and above the term of an earlier view file.
+// Inode keys contain terms, so a new set must not repeat the terms of an earlier set on the same disk. The first term
+// is therefore the time in milliseconds since 1970, which grows faster than terms do. It is also higher than the term
+// of an earlier view file.
 uint64_t founding_term(int folder) {
   constexpr uint64_t kTermsPerGeneration = uint64_t{1} << kGenerationShift;
   const auto now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
@@ -95,7 +96,7 @@ class Voter::Impl {
 
   uint64_t promised() const { return promised_; }
 
-  // The second look at the term shows that the end was not that of a later term's lease.
+  // The term is checked again to make sure that the end time did not belong to the lease of a later term.
   bool has_lease(uint64_t term) const {
     return lease_term_ == term && boottime_ms() < lease_end_ms_ && lease_term_ == term;
   }
@@ -113,7 +114,7 @@ class Voter::Impl {
   Explained<void> force_promote() {
     Explained<void> begun = explain("This replica is stopping. Start it, and promote it again.");
     uint64_t term = 0;
-    step([](int64_t) {});  // the machine decides by the tree that it saw last
+    step([](int64_t) {});  // Refresh the machine's state of the tree, by which it decides.
     step([&](int64_t now_ms) REQUIRES(mutex_) {
       begun = machine_.force_promote(now_ms);
       term = machine_.acceptor().record().promised;
@@ -131,7 +132,7 @@ class Voter::Impl {
   }
 
  private:
-  using Event = std::function<void(int64_t now_ms)>;  // runs under mutex_
+  using Event = std::function<void(int64_t now_ms)>;  // An event runs with mutex_ held.
 
   views::VoteLinks::Handlers link_handlers() {
     views::VoteLinks::Handlers handlers;
@@ -191,7 +192,8 @@ class Voter::Impl {
     if (has_news_ || machine_.acceptor().is_dirty()) wake_.notify_all();
   }
 
-  // Applies an event, and leaves advancing to the timer: the caller may hold locks that the callbacks take.
+  // Applies an event, but leaves advancing the machine to the timer thread, because the caller may hold locks that the
+  // callbacks take.
   void command(const Event& event) {
     const MutexLock lock(mutex_);
     event(boottime_ms());
@@ -200,7 +202,8 @@ class Voter::Impl {
     wake_.notify_all();
   }
 
-  // Shows the machine's state to this process. Under the lock, so a lease ends here before any peer can hear of that.
+  // Publishes the machine's state to the rest of this process. This happens under the lock, so that the lease ends
+  // locally before any peer can hear that it has ended.
   void publish() REQUIRES(mutex_) {
     const int64_t now_ms = boottime_ms();
     const views::Acceptor& acceptor = machine_.acceptor();
@@ -224,7 +227,7 @@ class Voter::Impl {
     if (lease_term_ != term) lease_term_ = 0;
     const int64_t last_end_ms = lease_end_ms_.exchange(end_ms);
     lease_term_ = term;
-    // The lease may have lapsed and come back since the last call, and somebody may have seen that.
+    // The lease may have expired and been renewed since the last call, and another thread may have seen the gap.
     const bool is_leased = now_ms < end_ms;
     if (std::exchange(was_leased_, is_leased) != is_leased || (is_leased && last_end_ms <= boottime_ms()))
       has_news_ = true;
@@ -285,19 +288,19 @@ class Voter::Impl {
 
   const VoterOptions options_;
   const views::Timing timing_;
-  views::ViewFile file_;  // the writer's
+  views::ViewFile file_;  // Only the writer thread uses the file.
   views::WatermarkFile watermarks_;
 
-  Mutex<LockLevel::kVoteStep> step_mutex_;  // keeps an older state of the tree from overtaking a newer one
+  Mutex<LockLevel::kVoteStep> step_mutex_;  // This lock keeps an older state of the tree from overtaking a newer one.
   mutable Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable wake_;
   views::ViewMachine machine_ GUARDED_BY(mutex_);
   VoterState state_ GUARDED_BY(mutex_);
-  bool has_news_ GUARDED_BY(mutex_) = true;  // the timer is to advance the machine and to call `changed`
+  bool has_news_ GUARDED_BY(mutex_) = true;  // If true, the timer advances the machine and calls `changed`.
   bool was_leased_ GUARDED_BY(mutex_) = false;
   bool has_write_failed_ GUARDED_BY(mutex_) = false;
   bool is_stopped_ GUARDED_BY(mutex_) = false;
-  // Written under mutex_.
+  // These members are written with mutex_ held, and read without it.
   std::atomic<uint64_t> promised_ = 0, lease_term_ = 0;
   std::atomic<int64_t> lease_end_ms_ = 0;
 

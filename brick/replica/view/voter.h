@@ -14,81 +14,139 @@
 #include "brick/replica/view/position.h"
 #include "brick/replica/view/view.h"
 
+// This folder implements the view protocol, by which the replicas of a set elect their primary without any outside
+// coordinator. This header is its entry point. docs/design/views.md has the design, and docs/reference/replica-views.md
+// has the byte formats.
+//
+// A view names the primary, the replicas that are in sync, and the voters. The newest view is the value of a single
+// Paxos register, so there is no log. Each election starts a new term, which has at most one primary. Only a replica
+// that is in sync can be elected. The primary may answer clients only while it holds a lease, which is the voters'
+// promise not to elect anyone else for a short time.
+//
+// A failover takes these steps:
+//
+//   1. The primary's heartbeats stop. After one election timeout, the voters are no longer bound to it.
+//   2. A replica sees in their replies that it could win, and that no better replica is eligible (PreVote).
+//   3. It stores a higher term, and collects the promises of a majority (Candidate, Acceptor).
+//   4. It proposes the newest view again with itself as the primary, and leads once that is committed (Leader).
+//
+// The other headers divide the work as follows:
+//
+//   data types   view.h, position.h, heartbeat.h, disk_load.h, limits.h
+//   protocol     view_machine.h, acceptor.h, candidate.h, leader.h, quorum.h, replies.h
+//   disk         view_file.h, watermark_file.h
+//   network      vote_links.h, view_codec.h
+//
+// The protocol classes use no I/O, threads or clock, so that tests can run them in a simulation.
 namespace voldfs::replica {
 
+// The parameters of Voter::start(). No callback may block. Those with a `{}` initializer are optional.
 struct VoterOptions {
-  int folder = -1;  // .voldfs/replica; borrowed
-  Id self;          // voter id
-  bool is_witness = false;
-  uint32_t election_timeout_ms = 2500;
+  int folder = -1;                      // The directory .voldfs/replica. The caller keeps it open.
+  Id self;                              // This replica's voter id.
+  bool is_witness = false;              // True for an arbiter, which votes but stores no files.
+  uint32_t election_timeout_ms = 2500;  // All times of the protocol derive from this one (see views::Timing).
   Dialer dial;
-  // Called often, on the voter's threads and in serve() and force_promote(); must not block.
-  // kUnusable: do not stand for election.
+  // Returns the state of this replica's files. Condition::kUnusable keeps the replica from becoming a candidate. It is
+  // called often, on the voter's threads and within start(), serve() and force_promote(), but never on an arbiter.
   std::function<TreeState()> tree_state;
-  // state() or promised() has changed, or a lease has ended or is back. Called on one of the voter's threads without
-  // its locks, perhaps before start() returns; must not block.
+  // Called when state() or promised() has changed, or when the lease has expired or returned. It runs on one of the
+  // voter's threads without the voter's locks, possibly before start() has returned.
   std::function<void()> changed;
-  // No crash takes the tree behind this position. Must not block. May be empty.
+  // Returns a position that the files will still have after any crash. The other voters remember it, in order to detect
+  // a rollback of this replica's disk.
   std::function<Position()> durable_position{};
-  std::function<DiskLoad()> disk_load{};  // likewise
-  // A report that travels with the heartbeats and has no part in the protocol (role/mount_reach.h). Likewise.
+  // Returns the load of this replica's disk, which is sent with each heartbeat.
+  std::function<DiskLoad()> disk_load{};
+  // These callbacks produce and receive a report about the mounts that are searching for the primary
+  // (role/mount_reach.h). The report travels with the heartbeats, but plays no part in the protocol.
   std::function<std::vector<std::byte>()> searches{};
   std::function<void(const Id& from, std::span<const std::byte>)> on_searches{};
 };
 
+// A snapshot of what a Voter knows.
 struct VoterState {
-  std::optional<View> view;  // the newest that is stored here; a quorum may not have it
-  std::optional<View> led;   // we are primary: the newest view of our term that a quorum has stored
-  bool is_proposing = false;
-  int64_t elected_ms = 0;  // on the clock of brick/base/clock.h; no earlier primary has had a lease since
-  // What the election assumed of our tree. With a worse tree the term must not begin: it may lack a new boot id.
+  // The newest view in this replica's view file. It may not be committed yet. A replica that has none is called blank.
+  std::optional<View> view;
+  // Set only while this replica is the primary. It is the newest view of its term that a quorum has stored.
+  std::optional<View> led;
+  bool is_proposing = false;  // True while a view that follows `led` is not committed yet.
+  // When this replica won its term, as a value of boottime_ms(). No earlier primary has held a lease since then.
+  int64_t elected_ms = 0;
+  // The condition of this replica's files that the election assumed. If the condition has become worse, the term must
+  // not start, because the view may lack the new boot id that tells clients about lost writes.
   Condition elected_as = Condition::kUnusable;
-  // The other replicas that have answered within the election timeout, voters or not, if they are blank or of our
-  // lineage and generation.
+  // The other replicas that have responded within the election timeout, whether or not they are voters. A replica
+  // counts only if it is blank or has the same lineage and generation (see View).
   std::vector<Id> reachable;
-  bool can_store = true;       // false while writes of the view file fail or hang: no proposal ends
-  bool is_superseded = false;  // another replica was promoted by force; this one takes no part any more
-  // Its disk is behind what another voter remembers, so it does not stand; or that was so in this process.
+  bool can_store = true;       // False while writes of the view file fail or hang. No proposal can complete then.
+  bool is_superseded = false;  // True if another replica was promoted by force. This one no longer takes part.
+  // is_rolled_back is true while this replica's disk is older than what another voter remembers of it. Such a replica
+  // does not become a candidate. was_rolled_back stays true until the process exits.
   bool is_rolled_back = false, was_rolled_back = false;
 
   friend bool operator==(const VoterState&, const VoterState&) = default;
 };
 
-// A replica's part in the view protocol (docs/design/views.md): runs the state machine with threads, a clock, the view
-// file and kVotes links. Any thread.
+// Runs the view protocol for one replica. It connects the pure state machine (ViewMachine) to a clock, the view file
+// and the kVotes links. One thread advances the timeouts and another writes the view file, so that a slow disk never
+// delays a heartbeat.
+//
+// create() is called once, when the replica is initialized. Each run of the replica then calls start(), passes the
+// members of the set to set_replicas(), and hands incoming links to serve(). Elections need no further calls: the owner
+// waits for VoterOptions::changed, and acts as the primary while state().led is set. Any thread may call any method.
 class Voter {
  public:
-  // Makes the view file, in place of any other. `is_first`: founds a set whose only voter is `self`, with
-  // `boot` as its boot id.
+  // Creates the view file in `folder`, replacing any existing one. If `is_first` is true, this founds a new set with
+  // `self` as its only voter and `boot` as its boot id. Otherwise the replica is blank until a primary sends it a view.
   static Result<void> create(int folder, const Id& self, bool is_first, const Id& boot = Id::random());
-  // Nothing: the replica is blank. EBADMSG: the file is damaged.
+
+  // Reads the stored view without starting a voter. Returns nullopt if the replica is blank. Fails with EBADMSG if the
+  // file is damaged.
   static Result<std::optional<View>> read_view(int folder);
 
+  // Opens the view file and starts the threads. An error is a message for the administrator.
   static Explained<std::unique_ptr<Voter>> start(VoterOptions options);
   ~Voter();
-  // Gives up the lease, and ends every serve().
+
+  // Gives up the lease, makes every call of serve() return, and joins the threads.
   void stop();
 
-  // Whom to talk to, in order of preference. May hold this replica.
+  // Sets the replicas to exchange heartbeats with, by their ids in the volume map. The list may include this replica.
+  // Its order breaks ties between equally good candidates, in favor of the earlier one.
   void set_replicas(std::vector<Id> ids_in_map);
-  // Answers on an incoming kVotes link until it ends.
+
+  // Answers the heartbeats on an incoming kVotes link, and returns when the link ends.
   void serve(Link& link);
 
   VoterState state() const;
-  // Of another replica, by its last heartbeat.
+
+  // Returns the disk load from another replica's last reply. All flags are false if there is no recent reply.
   DiskLoad disk_load_of(const Id& voter) const;
-  // The highest term in the view file, so no restart lowers it. It rises before the promise leaves. Lock-free.
+
+  // Returns the highest term in the view file, so the value never decreases, even across a restart. It increases before
+  // the promise is sent to the candidate. This method takes no lock.
   uint64_t promised() const;
-  // Whether we are the primary of `term`, and no other can have been elected. Lock-free.
+
+  // Returns true if this replica is the primary of `term`, and no other primary can have been elected. This method
+  // takes no lock, because every reply to a client calls it.
   bool has_lease(uint64_t term) const;
 
-  // Starts to store `next`, a copy of `led` with other in_sync, voters, min_in_sync or owes_scrub; it is done when
-  // `led` shows it and is_proposing is false. A change of voters runs both of its views. The primary must stay in sync.
-  // False: `next` is not well formed, another proposal is under way, or `led` is outdated.
+  // Starts to commit `next`, which is a copy of state().led with different in_sync, voters, min_in_sync or owes_scrub.
+  // The primary must remain in sync. The proposal is complete when `led` shows the change and is_proposing is false. A
+  // change of voters takes two views, and the second follows automatically.
+  //
+  // Returns false if this replica is not the primary, `next` is malformed or based on an outdated view, or another
+  // proposal is in progress.
   bool propose(const View& next);
-  // Ends our term and lease at once, and lets `successor` stand without a wait. None: anybody may, this replica too.
+
+  // Ends this primary's term and lease at once, and lets `successor` become a candidate without waiting. If `successor`
+  // is none, any replica may be elected, including this one. Does nothing unless this replica is the primary.
   void resign(const Id& successor);
-  // Makes this replica the only voter of a new generation. Returns once that is stored.
+
+  // Makes this replica the primary and only voter of a new generation, without an election. The administrator uses this
+  // when the set has permanently lost its quorum. Returns when the new view is stored. Fails if the replica has no
+  // usable copy of the files or cannot write its view file.
   Explained<void> force_promote();
 
  private:
