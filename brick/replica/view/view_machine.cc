@@ -98,8 +98,8 @@ Explained<void> ViewMachine::force_promote(int64_t now_ms) {
   const VoteRecord& record = acceptor_.record();
   if (!record.view || self_.tree.condition == Condition::kUnusable) {
     return explain(
-        "This replica has no complete copy of the files: it is an arbiter, new, partly healed or stopping. "
-        "Promote another one.");
+        "This replica has no complete copy of the files, because it is an arbiter, is new, is only partly healed, "
+        "or is stopping. Promote another replica.");
   }
   const uint64_t generations = generation_of(record.promised) + 1 - record.view->generation();
   const uint64_t term = record.view->term + (generations << kGenerationShift) + 1;

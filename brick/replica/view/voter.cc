@@ -35,12 +35,13 @@ uint64_t founding_term(int folder) {
 }
 
 std::string explain_view_file(Error error) {
-  if (error.code == EPROTONOSUPPORT) return "A newer voldbrick has written .voldfs/replica/view. Run that version.";
+  if (error.code == EPROTONOSUPPORT)
+    return "The file .voldfs/replica/view was written by a newer release of voldbrick. Run that release.";
   if (error.code == EBADMSG || error.code == ENOENT) {
-    return "The file .voldfs/replica/view is missing or damaged, so this replica has forgotten its votes. "
-           "Replace it with `voldctl volume replace-brick`.";
+    return "The file .voldfs/replica/view is missing or damaged, so this replica cannot safely take part in elections. "
+           "Replace the replica with `voldctl volume replace-brick`.";
   }
-  return fmt::format("Cannot read and write .voldfs/replica/view: {}. Check the disk.",
+  return fmt::format("Cannot read or write .voldfs/replica/view: {}. Check the disk.",
                      std::generic_category().message(error.code));
 }
 
@@ -127,7 +128,7 @@ class Voter::Impl {
                    [&]() REQUIRES(mutex_) { return is_stored() || has_write_failed_ || is_stopped_; });
     if (is_stored()) return {};
     return explain(
-        "This replica cannot write .voldfs/replica/view. Check its disk: the promotion takes effect "
+        "This replica cannot write .voldfs/replica/view. Check its disk. The promotion takes effect "
         "as soon as the write succeeds.");
   }
 
@@ -329,7 +330,7 @@ Explained<std::unique_ptr<Voter>> Voter::start(VoterOptions options) {
   if (file->contents().voter != options.self) {
     return explain(
         "The file .voldfs/replica/view belongs to another replica. "
-        "Replace this one with `voldctl volume replace-brick`.");
+        "Replace this replica with `voldctl volume replace-brick`.");
   }
   return std::unique_ptr<Voter>(new Voter(std::make_unique<Impl>(std::move(options), std::move(*file))));
 }
