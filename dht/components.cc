@@ -7,12 +7,12 @@
 #include <utility>
 
 #include "brick/wire/access.h"
+#include "dht/listing/dir_stream.h"
 #include "dht/names/brick_sync.h"
 #include "dht/names/directory_attr.h"
+#include "dht/names/object_call.h"
 #include "dht/names/volume_remove.h"
 #include "dht/util/by_id.h"
-#include "dht/names/object_call.h"
-#include "dht/listing/dir_stream.h"
 
 namespace voldfs::dht {
 

@@ -4,8 +4,8 @@
 #include <chrono>
 #include <condition_variable>
 
-#include "brick/base/mutex.h"
 #include "brick/base/clock.h"
+#include "brick/base/mutex.h"
 #include "brick/client/background_thread.h"
 #include "brick/client/connection.h"
 #include "brick/wire/echo.h"

@@ -16,9 +16,9 @@
 #include "brick/replica/role/restore_guard.h"
 #include "brick/replica/role/setup.h"
 #include "brick/replica/status.h"
-#include "brick/store/disk/state/boot.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/state/boot.h"
 #include "brick/store/file_system_probe.h"
 
 namespace voldfs::replica {

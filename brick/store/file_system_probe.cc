@@ -6,8 +6,8 @@
 
 #include <array>
 
-#include "brick/store/disk/handles/handle.h"
 #include "brick/store/disk/calls/small_file.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/entry/readdir.h"
 
 namespace voldfs::store {

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "brick/base/mutex.h"
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 
 namespace voldfs::dht {
 

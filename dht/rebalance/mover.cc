@@ -3,9 +3,9 @@
 #include <pthread.h>
 #include <spdlog/spdlog.h>
 
+#include "dht/map/first_bricks.h"
 #include "dht/rebalance/rebalancer.h"
 #include "dht/volume.h"
-#include "dht/map/first_bricks.h"
 
 namespace voldfs::dht {
 namespace {

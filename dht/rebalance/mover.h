@@ -7,8 +7,8 @@
 #include <thread>
 #include <vector>
 
-#include "brick/base/mutex.h"
 #include "brick/base/disk/pacer.h"
+#include "brick/base/mutex.h"
 #include "brick/client/brick_client.h"
 #include "dht/map/volume_map.h"
 #include "dht/node/location.h"

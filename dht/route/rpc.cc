@@ -9,9 +9,9 @@
 
 #include "brick/wire/barriers.h"
 #include "brick/wire/hints.h"
+#include "brick/wire/steps.h"
 #include "dht/cache/speculation.h"
 #include "dht/util/by_id.h"
-#include "brick/wire/steps.h"
 
 namespace voldfs::dht {
 

@@ -1,7 +1,7 @@
 #include <utility>
 
-#include "brick/base/mutex.h"
 #include "brick/base/host.h"
+#include "brick/base/mutex.h"
 #include "brick/client/connection.h"
 #include "dht/map/brick_address.h"
 #include "dht/subvolume/subvolume.h"

@@ -7,8 +7,8 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "brick/base/mutex.h"
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 #include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {

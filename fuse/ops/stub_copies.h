@@ -6,8 +6,8 @@
 #include <string_view>
 #include <utility>
 
-#include "brick/base/mutex.h"
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 
 namespace voldfs::fuse {
 

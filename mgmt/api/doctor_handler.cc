@@ -44,7 +44,7 @@ Json unreachable_logs(const ClusterState& state, const std::map<std::string, Jso
     findings.push_back(
         finding("error", "peers",
                 "Port " + port + " of server " + peer.name + " (" + peer.address +
-                    "), which replicates the cluster configuration, is not reachable from this server, although port " +
+                    "), which replicates the cluster state, is not reachable from this server, although port " +
                     std::to_string(peer.api_port) + " is.",
                 "Open port " + port +
                     " between all servers, or configuration changes cannot reach that server. If the port is already "
@@ -151,13 +151,12 @@ HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
                                  "Update all servers to the same version, one at a time."));
     if (answer->second.value("state_version", uint64_t{0}) == state->version &&
         answer->second.value("state_hash", "") != nodes[node_.identity().name].value("state_hash", ""))
-      findings.push_back(
-          finding("error", "state",
-                  "Server " + peer.name +
-                      " and this server have different cluster configurations with the same version number.",
-                  "This should never happen. Save the state directories of both servers for a bug report. Then stop "
-                  "voldmgmt on one of them, move the directory `log` out of its state directory, and start voldmgmt "
-                  "again. It fetches the configuration from the other servers."));
+      findings.push_back(finding(
+          "error", "state",
+          "Server " + peer.name + " and this server have different cluster states with the same version number.",
+          "This should never happen. Save the state directories of both servers for a bug report. Then stop "
+          "voldmgmt on one of them, move the directory `log` out of its state directory, and start voldmgmt "
+          "again. It fetches the configuration from the other servers."));
   }
   if (!node_.knowledge().led)
     findings.push_back(

@@ -11,7 +11,7 @@ constexpr uint32_t kAskVolumeMs = 3000, kAskReleasesMs = 1000;
 // Names the releases whose voldmgmt does not support commands of `format`. The first two releases share a number.
 static std::string releases_without(uint32_t format) {
   if (format >= kFormatOfNesting) return "a release older than 0.4.0";
-  return format == kFormatOfQuotas ? "a release older than 0.3.0" : "the first release of voldfs";
+  return format == kFormatOfQuotas ? "a release older than 0.3.0" : "the first 0.1.0 release";
 }
 
 void Proposal::ask_volume() { live = ask_bricks(contacts_of(*volume), kAskVolumeMs); }

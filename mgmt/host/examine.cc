@@ -90,7 +90,7 @@ void Examination::examine_files() {
   else if (space.f_flag & ST_RDONLY)
     say("error", "state",
         "The file system of " + options_.state_dir +
-            " is read-only, so this server cannot store changes to the cluster configuration.",
+            " is read-only, so this server cannot store changes to the cluster state.",
         "Check the kernel log (dmesg), and then remount the file system read-write.");
   else if (uint64_t{space.f_bavail} * space.f_frsize < kStateSpaceMin)
     say("error", "state",
@@ -101,8 +101,8 @@ void Examination::examine_files() {
   const std::string aside = options_.state_dir + "/log.lost";
   if (fs::exists(aside, ignored))
     say("warning", "state",
-        "A damaged or incomplete Raft log (the history of the cluster configuration) was moved to " + aside + ".",
-        "This server has fetched the configuration from the other servers again. Look for the cause, such as a full or "
+        "A damaged or incomplete cluster log (the history of configuration changes) was moved to " + aside + ".",
+        "This server has fetched the cluster state from the other servers again. Look for the cause, such as a full or "
         "failing disk, and then run: rm -r " +
             aside);
   if (const auto state = read_document(options_.state_dir + "/state.json"); !state && state.error().code == EBADMSG)
@@ -112,13 +112,13 @@ void Examination::examine_files() {
 
 void Examination::examine_address() {
   if (state_.cluster.is_none())
-    return say("error", "peers", "This server has not received the cluster configuration yet.",
+    return say("error", "peers", "This server has not received the cluster state yet.",
                "The other servers send it automatically. If this persists, check that port " +
                    std::to_string(options_.raft_port) +
                    " is open between all servers. If no server has the configuration anymore, use voldctl restore.");
   const Peer* me = state_.peer(options_.node);
   if (!me)
-    return say("error", "peers", "This server is not listed as a member in its own cluster configuration.",
+    return say("error", "peers", "This server is not listed as a member in its own cluster state.",
                "To add it again, run this on another server: voldctl peer probe ADDRESS.");
   if (options_.address.empty()) return;
   const auto place = [](const std::string& address, uint16_t api_port, uint16_t raft_port) {

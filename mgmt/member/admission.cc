@@ -203,7 +203,7 @@ Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer, uint32_t
     if (old->id == local_.identity().node)
       return explain("Server " + probe.replace + " is the local server, and cannot be replaced from here.");
     if (!known->retired.contains(old->voter) && peers_.ping(*old, kProbeTimeoutMs))
-      return explain("Peer " + probe.replace +
+      return explain("Server " + probe.replace +
                      " is still responding, so it cannot be replaced. Shut it down permanently first.");
     const Peer probed = peer;
     peer = *old;

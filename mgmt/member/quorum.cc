@@ -60,7 +60,7 @@ std::string Quorum::why_nobody_leads(const std::vector<std::string>& missing) co
   if (known->cluster.is_none() && me.standing == Identity::Standing::kJoining && me.contacts.empty())
     return "this server has lost the cluster state, and there is no other server to fetch it from. Restore a backup "
            "with `voldctl restore FILE`. If you have no backup, create one from the bricks with `voldctl backup "
-           "FILE --from-bricks`. To start over without the volumes instead, remove " +
+           "FILE --from-bricks DIRECTORY...`. To start over without the volumes instead, remove " +
            local_.options().conf_dir + "/bricks and restart voldmgmt.";
   if (known->cluster.is_none())
     return "this server does not have the cluster state, and has not received it from another server yet. Start "

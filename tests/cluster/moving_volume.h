@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "brick/store/disk/attributes/record.h"
+#include "tests/cluster/loop_disks.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/movers.h"
 #include "tests/lib/steps.h"
-#include "tests/cluster/loop_disks.h"
 
 namespace voldfs::test {
 

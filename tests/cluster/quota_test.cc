@@ -8,8 +8,8 @@
 #include <thread>
 
 #include "brick/client/query_link.h"
-#include "brick/store/disk/state/quota_file.h"
 #include "brick/store/disk/attributes/record.h"
+#include "brick/store/disk/state/quota_file.h"
 #include "dht/map/brick_address.h"
 #include "dht/quota/quota_agent.h"
 #include "tests/cluster/moving_volume.h"

@@ -15,9 +15,9 @@
 
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "dht/repair/housework.h"
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
-#include "dht/repair/housework.h"
 
 // What a task does to a volume that nobody changes meanwhile.
 namespace voldfs::test {

@@ -12,7 +12,7 @@ import nodes
 
 CTL = "voldctl -y snapshot "
 FIRST_SNAPSHOT_NOTICES = (
-    "Enabling snapshots permanently. Servers that run a release before 0.4.0 can then no longer serve this volume.",
+    "This enables snapshots on the volume permanently; see `voldctl snapshot create --help`.",
     "Deleted or overwritten data keeps using disk space until the snapshots that contain it are deleted.",
 )
 FACTS_LEFT_TO_HELP = ("Mounts from before 0.4.0", "passthrough", "rebalance", "ENOSPC", "chmod", "snapshots.md")

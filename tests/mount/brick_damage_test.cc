@@ -281,7 +281,7 @@ TEST_F(DamageNoticeFault, Voldcheck_BrickNamedBesideItsBackup_IsRefused) {
   for (const char* const flag : {"--strict", "--repair"}) {
     const Output refused = run_program({"voldcheck", flag, brick, backup});
     EXPECT_EQ(refused.code, 2) << refused;
-    EXPECT_NE(refused.err.find("are copies of one brick"), std::string::npos) << refused;
+    EXPECT_NE(refused.err.find("are copies of the same brick"), std::string::npos) << refused;
   }
 }
 

@@ -106,7 +106,7 @@ TEST_F(ArbiterCheck, OutdatedReplica_IsNeitherTrustedNorExported) {
   const Output refused = run(
       "trap 'rm $r0/.voldfs/tmp/x; touch -r before $r0/.voldfs/tmp' EXIT; touch $r0/.voldfs/tmp/x; voldcheck --repair $r0 brick2",
       2);
-  EXPECT_THAT(refused.err, testing::HasSubstr("Name a majority"));
+  EXPECT_THAT(refused.err, testing::HasSubstr("Specify a majority"));
 }
 
 }  // namespace

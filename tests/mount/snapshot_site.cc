@@ -45,7 +45,7 @@ SnapshotList SnapshotSite::list() const {
   const auto found = dht::list_snapshots(*connect());
   EXPECT_TRUE(found) << found.error();
   if (!found) return {};
-  EXPECT_EQ(found->unanswered, std::vector<std::string>());
+  EXPECT_EQ(found->brick_errors, std::vector<std::string>());
   return found->list;
 }
 

@@ -22,8 +22,8 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/disk/calls/inode_key.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/inode_key.h"
 #include "brick/store/past/records.h"
 
 namespace voldfs::check {

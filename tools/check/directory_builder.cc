@@ -6,10 +6,10 @@
 
 #include <cstdio>
 
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/handles/handle.h"
 #include "brick/store/disk/handles/id_folder.h"
 #include "brick/store/entry/names_entry.h"
-#include "brick/store/disk/attributes/xattr.h"
 #include "brick/wire/message.h"
 #include "dht/names/name_mend.h"
 

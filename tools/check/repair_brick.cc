@@ -3,11 +3,11 @@
 
 #include <algorithm>
 
-#include "brick/store/entry/names_entry.h"
-#include "brick/store/disk/handles/handle_key.h"
-#include "brick/store/disk/calls/small_file.h"
-#include "brick/store/store_init.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/small_file.h"
+#include "brick/store/disk/handles/handle_key.h"
+#include "brick/store/entry/names_entry.h"
+#include "brick/store/store_init.h"
 #include "tools/check/repair_pass.h"
 #include "tools/check/snapshots.h"
 

@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "brick/store/disk/state/boot.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/handles/handle.h"
+#include "brick/store/disk/state/boot.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/tables/naming_txns.h"
-#include "brick/store/disk/attributes/xattr.h"
 #include "dht/names/name_mend.h"
 #include "tools/check/directory_builder.h"
 

@@ -73,12 +73,12 @@ Explained<void> mark_for_full_heal(const BrickScan& scan, Condition at_best) {
   if (!journal) return explain(scan.path + ": " + journal.error());
   if (const auto noted = replica::note_all_out_of_band_changes(**tree); !noted)
     return explain("The index of " + scan.path + " cannot be read: " +
-                   std::generic_category().message(noted.error().code) + ". Nothing is repaired.");
+                   std::generic_category().message(noted.error().code) + ". Nothing was repaired.");
   (*journal)->invalidate(at_best, {});
   (*journal)->demand_full_heal();
   if (const auto closed = (*journal)->close(); !closed)
     return explain("The logs of " + scan.path + " cannot be written: " +
-                   std::generic_category().message(closed.error().code) + ". Nothing is repaired.");
+                   std::generic_category().message(closed.error().code) + ". Nothing was repaired.");
   return {};
 }
 
@@ -116,7 +116,7 @@ Explained<void> check_distinct(const Selection& selection, const dht::VolumeMap&
     const BrickScan* const first = find_of_same_brick(selection.bricks, *scan);
     if (first != scan.get() && !is_retired(*scan, map))
       return explain(first->path + " and " + scan->path +
-                     " are copies of one brick. Name only the one that the volume uses.");
+                     " are copies of the same brick. Specify only the one that the volume uses.");
   }
   return {};
 }
@@ -144,7 +144,7 @@ Findings check_other_replicas(const Selection& selection) {
   for (const auto& scan : selection.outdated)
     leave_out(*scan, Severity::kPending, "out-of-sync", "is not in sync with its set, and is not checked");
   for (const auto& scan : selection.witnesses)
-    leave_out(*scan, Severity::kNote, "witness", "is a witness: it has no files");
+    leave_out(*scan, Severity::kNote, "witness", "is an arbiter, which stores no files");
   return findings;
 }
 
@@ -162,23 +162,23 @@ Explained<Findings> compare_sets(const Selection& selection) {
       if (!differences.empty() &&
           (copy->tree_state != reference->tree_state || copy->tree_state.condition != Condition::kExact))
         findings.push_back(about_replica(*copy, Severity::kNote, "position",
-                                         "may have stopped at another change than " + reference->path +
-                                             ". Heal removes differences from that cause when the set starts"));
+                                         "may have stopped at a different update than " + reference->path +
+                                             ". Such differences are healed when the replica set starts"));
     }
   }
   for (const auto* scans : {&selection.bricks, &selection.outdated})
     for (const auto& scan : *scans)
       if (std::ranges::count(compared, scan.get()) == 0)
-        return explain("--compare needs a second data replica of " + scan->path + ".");
-  if (compared.empty()) return explain("--compare needs data replicas: a witness has no files.");
+        return explain("--compare requires a second data replica of " + scan->path + ".");
+  if (compared.empty()) return explain("--compare requires data replicas. An arbiter stores no files.");
   return findings;
 }
 
 Explained<Findings> prepare_sets_for_repair(const Selection& selection) {
   for (const auto& scan : selection.bricks)
     if (scan->is_replica() && selection.bricks.size() > 1 && !is_view_certain(*scan, selection))
-      return explain("The named directories do not tell whether " + scan->path +
-                     " is in sync. Name a majority of its set too, or repair one brick at a time.");
+      return explain("Cannot determine from the specified directories whether " + scan->path +
+                     " is in sync. Specify a majority of its replica set, or repair one brick at a time.");
   // These go first: until the last step, an interrupted run leaves the best replica the best candidate.
   for (const auto& scan : selection.in_sync)
     if (auto marked = mark_for_full_heal(*scan, Condition::kLostCache); !marked) return explain(marked.error());
@@ -187,8 +187,8 @@ Explained<Findings> prepare_sets_for_repair(const Selection& selection) {
     if (!scan->is_replica()) continue;
     if (auto marked = mark_for_full_heal(*scan, Condition::kInexact); !marked) return explain(marked.error());
     findings.push_back(about_replica(*scan, Severity::kNote, "full-heal",
-                                     "is repaired for its set, whose next heal compares all files. Repair the data "
-                                     "replicas that were not named too, or that heal may undo the repair"));
+                                     "is repaired, so the next heal of its set compares all files. Also repair the "
+                                     "data replicas that you did not specify, or that heal may undo the repair"));
   }
   return findings;
 }

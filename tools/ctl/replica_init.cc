@@ -34,8 +34,8 @@ bool names_replica(const store::StoreOptions& options) {
 Explained<Report> init_replica(const store::StoreOptions& options, bool is_first) {
   if (auto made = replica::init_replica(options, is_first); !made) return explain(made.error());
   const char* const outcome =
-      is_first ? " is the first replica of its set now.\n"
-               : " is a replica now. It joins the set that another has begun with --first-replica.\n";
+      is_first ? " is now the first replica of its set.\n"
+               : " is now a replica. It will join the replica that was initialized with --first-replica.\n";
   return Report{options.path + outcome,
                 {{"path", options.path}, {"map", options.map_file}, {"lost", false}, {"first_replica", is_first}}};
 }

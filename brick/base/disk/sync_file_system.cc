@@ -10,8 +10,8 @@
 #include <system_error>
 #include <thread>
 
-#include "brick/base/mutex.h"
 #include "brick/base/disk/zfs.h"
+#include "brick/base/mutex.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs {

@@ -7,9 +7,9 @@
 
 #include "brick/base/check.h"
 #include "brick/base/clock.h"
-#include "brick/replica/heal/logged_changes.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/heal/logged_changes.h"
 #include "brick/replica/heal/patch_maker.h"
 #include "brick/replica/heal/read_check.h"
 #include "brick/replica/heal/timed_freeze.h"

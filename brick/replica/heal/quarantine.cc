@@ -84,7 +84,7 @@ Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id)
     entry.mark = std::clamp(static_cast<Mark>(about.at("mark").get<uint8_t>()), Mark::kTied, Mark::kWithheld);
     if (about.at("whole").get<bool>()) entry.content = QuarantineEntry::Content::kWhole;
   } catch (const nlohmann::json::exception&) {
-    entry.reason = "Its description cannot be read.";
+    entry.reason = "The description of this entry cannot be read.";
   }
   measure_content(folder, entry);
   return entry;
@@ -194,7 +194,7 @@ Result<void> Quarantine::close_entries(const std::function<bool(const Quarantine
 Result<void> Quarantine::keep_foreign(const std::string& path,
                                       const std::function<Result<void>(int dir, const char* name)>& move) {
   QuarantineEntry entry{.is_disputed = true, .path = path, .content = QuarantineEntry::Content::kWhole};
-  entry.reason = "Another program has put this into the brick's directory. It is not part of the volume.";
+  entry.reason = "Another program put this directly into the brick's directory. It is not part of the volume.";
   entry.reason.is_foreign = true;
   const auto folder = summary().disputed.entries < kDisputedEntriesMax ? open_folder() : fail(EDQUOT);
   if (!folder) return fail(folder.error());
@@ -212,7 +212,7 @@ void Quarantine::note_dropped(const std::string& path) {
   if (summary().dropped) return;
   QuarantineEntry entry{.path = path.empty() ? "?" : path};
   entry.reason =
-      "A heal has replaced this copy after a crash, and there is no space to keep it. Others may have gone too.";
+      "A heal replaced this copy after a crash, and there is no space to keep it. Other replaced copies may have been dropped too.";
   entry.reason.is_dropped = true;
   spdlog::warn("quarantine_copies_dropped first={:?}", entry.path);
   if (const auto saved = save(entry); !saved) spdlog::warn("quarantine_entry_unwritten error={}", saved.error().code);

@@ -30,9 +30,10 @@ using Content = QuarantineEntry::Content;
 constexpr const char* kNoUpdateReason = "A heal found a difference that no recorded change explains, as after a crash.";
 constexpr const char* kSkippedReason =
     "A heal could not read the primary's copy, so this one may be outdated or incomplete. It is not served.";
-constexpr const char* kTieOverwrittenReason = "A heal has replaced this copy during a tie.";
+constexpr const char* kTieOverwrittenReason =
+    "A heal replaced this copy while it was unknown which of the differing copies is intact.";
 constexpr const char* kOutOfBandSourceReason =
-    "A heal has replaced this copy with the only one in sync, which another program had touched on its brick.";
+    "A heal replaced this copy with the only one in sync, which had been modified outside of voldfs.";
 constexpr const char* kMountedOnReason =
     "Something is mounted on an entry of this directory in the brick. Unmount it, and restart this replica.";
 

@@ -12,8 +12,8 @@
 #include "brick/base/range_set.h"
 #include "brick/base/result.h"
 #include "brick/replica/log/history.h"
-#include "brick/replica/tree/item.h"
 #include "brick/replica/tree/inode_state.h"
+#include "brick/replica/tree/item.h"
 #include "brick/replica/view/position.h"
 
 // This folder contains the logs with which a replica tracks what has changed in its tree. (A replica is one of several

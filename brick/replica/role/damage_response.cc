@@ -7,8 +7,8 @@
 #include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/quarantine_writer.h"
-#include "brick/replica/role/update_conflict.h"
 #include "brick/replica/role/stream_heal_host.h"
+#include "brick/replica/role/update_conflict.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -20,7 +20,7 @@ namespace {
 
 const char* reason_for(const RankedDifference& ranked, size_t replica) {
   if (ranked.marks[replica] == Mark::kTied)
-    return "The copies differ, and nothing tells which is sound. Choose one with voldctl volume heal NAME verify source.";
+    return "The copies differ, and voldfs cannot tell which is intact. Choose one with voldctl volume heal NAME verify source.";
   const auto is_readable = [&](const Mismatch& each) { return each.readings[replica].is_readable(); };
   if (!std::ranges::all_of(ranked.difference.mismatches, is_readable)) return kUnreadableReason;
   const bool is_modified_out_of_band =

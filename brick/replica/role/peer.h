@@ -8,8 +8,8 @@
 #include "brick/base/background_thread.h"
 #include "brick/base/mutex.h"
 #include "brick/replica/heal/heal_source.h"
-#include "brick/replica/role/update_conflict.h"
 #include "brick/replica/role/link_opener.h"
+#include "brick/replica/role/update_conflict.h"
 
 namespace voldfs::replica {
 

@@ -83,7 +83,7 @@ void Primary::stop() {
   // has returned.
   if (const auto lost_conflict = membership_.lost_conflict())
     context_.copy.accept_repair(lost_conflict->items,
-                                "A change did not fit the other copies, and they have prevailed.");
+                                "A change could not be applied to the other copies, and they were judged intact.");
   if (demands_heal_) context_.copy.journal().demand_heal({});
 }
 

@@ -73,7 +73,8 @@ void RoleSwitch::run(Gateway& gateway) {
     const VoterState voter = context_.voter.state();
     if (voter.was_rolled_back && !std::exchange(has_reported_rollback, true))
       context_.copy.report_damage(
-          "/", "The disk was rolled back, as to a snapshot. The other replicas bring it up to date.");
+          "/",
+          "The disk was rolled back, for example to an LVM snapshot. The other replicas will bring it up to date.");
     if (!voter.led || context_.is_volume_stopping()) continue;
     // If the term was kept, the volume has been started again, and a new election is needed.
     if (voter.led->term == std::exchange(kept_term_, 0)) context_.voter.resign({});

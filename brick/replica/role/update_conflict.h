@@ -15,7 +15,7 @@ namespace voldfs::replica {
 
 // The reason that a replica stores in its quarantine for a copy that has lost a comparison.
 inline constexpr const char* kOutvotedReason =
-    "A verification found that this copy differs from the one that prevailed.";
+    "A verification found that this copy differs from the one that was judged intact.";
 
 // Describes the refusal of one secondary.
 struct Refusal {

@@ -15,8 +15,8 @@
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/util/checksummed_file.h"
-#include "brick/store/disk/state/boot.h"
 #include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/state/boot.h"
 
 namespace voldfs::replica {
 
@@ -235,8 +235,9 @@ void Follower::accept_repair() {
   const Refused* const lost = refused();
   if (lost != nullptr && !lost->source.is_none()) mark_tied(copy_, lost->source);
   if (lost != nullptr)
-    copy_.accept_repair(lost->items,
-                        as_last_copy("A change did not fit this copy, and the primary's copy has prevailed."));
+    copy_.accept_repair(
+        lost->items,
+        as_last_copy("A change could not be applied to this copy, and the primary's copy was judged intact."));
   refused_.reset();
 }
 

@@ -3,11 +3,11 @@
 #include <array>
 #include <optional>
 
-#include "brick/replica/tree/unverified_level.h"
 #include "brick/replica/tree/in_flight.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/key_table.h"
 #include "brick/replica/tree/limits.h"
+#include "brick/replica/tree/unverified_level.h"
 
 namespace voldfs::replica {
 

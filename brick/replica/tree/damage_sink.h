@@ -1,8 +1,8 @@
 #pragma once
 
 #include "brick/base/result.h"
-#include "brick/replica/tree/unverified_level.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/tree/unverified_level.h"
 
 namespace voldfs::replica {
 

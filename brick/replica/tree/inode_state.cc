@@ -9,10 +9,10 @@
 
 #include "brick/base/encoding.h"
 #include "brick/base/system_call.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/calls/magic_link.h"
-#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::replica {
 namespace {

@@ -15,10 +15,10 @@
 #include "brick/base/id.h"
 #include "brick/base/system_call.h"
 #include "brick/replica/tree/inode_state.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/calls/small_file.h"
-#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::replica {
 namespace {

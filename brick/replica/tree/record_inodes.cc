@@ -7,9 +7,9 @@
 #include "brick/base/disk/extents.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/replica/util/checksummed_file.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/small_file.h"
-#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::replica {
 namespace {

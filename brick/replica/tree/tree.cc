@@ -15,10 +15,10 @@
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/page_flusher.h"
-#include "brick/store/disk/calls/credentials.h"
-#include "brick/store/disk/handles/id_folder.h"
-#include "brick/store/disk/calls/magic_link.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/magic_link.h"
+#include "brick/store/disk/handles/id_folder.h"
 
 namespace voldfs::replica {
 namespace {

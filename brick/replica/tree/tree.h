@@ -11,9 +11,9 @@
 #include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/replica/tree/metadata_watch.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/key_table.h"
+#include "brick/replica/tree/metadata_watch.h"
 
 // This folder is the lowest layer of replication, and this header is its entry point. docs/reference/replica-updates.md
 // has the formats, and docs/design/replication.md has the design.

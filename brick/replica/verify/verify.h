@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "brick/replica/heal/heal_host.h"
-#include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/comparison_group.h"
+#include "brick/replica/verify/limits.h"
 
 namespace voldfs::replica {
 

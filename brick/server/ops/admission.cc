@@ -6,11 +6,11 @@
 
 #include "brick/server/ops/operations.h"
 #include "brick/server/ops/read_only.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/txn_commit.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/attributes/record.h"
 
 namespace voldfs::server {
 namespace {

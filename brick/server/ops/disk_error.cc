@@ -6,8 +6,8 @@
 #include "brick/server/ops/footprint.h"
 #include "brick/server/state/replica_set.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/open_files.h"
 

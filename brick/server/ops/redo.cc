@@ -10,8 +10,8 @@
 
 #include "brick/server/ops/operations.h"
 #include "brick/server/state/server_state.h"
-#include "brick/store/disk/handles/handle.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/handles/handle.h"
 #include "brick/store/entry/object.h"
 
 namespace voldfs::server {

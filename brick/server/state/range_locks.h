@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "brick/base/mutex.h"
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 
 namespace voldfs::server {
 

@@ -4,8 +4,8 @@
 #include <atomic>
 #include <list>
 
-#include "brick/base/mutex.h"
 #include "brick/base/clock.h"
+#include "brick/base/mutex.h"
 
 namespace voldfs::server {
 

@@ -12,9 +12,9 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
-#include "brick/store/disk/space/holes.h"
 #include "brick/store/disk/calls/magic_link.h"
 #include "brick/store/disk/calls/small_file.h"
+#include "brick/store/disk/space/holes.h"
 #include "brick/store/tables/counted_inode.h"
 
 namespace voldfs::store {

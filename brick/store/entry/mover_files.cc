@@ -11,12 +11,12 @@
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/attributes/attr.h"
 
-#include "brick/store/disk/state/boot.h"
+#include "brick/store/disk/attributes/entry_marks.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
-#include "brick/store/disk/attributes/entry_marks.h"
 #include "brick/store/disk/calls/small_file.h"
-#include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/state/boot.h"
 #include "brick/wire/message.h"
 
 namespace voldfs::store {

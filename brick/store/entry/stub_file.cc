@@ -6,10 +6,10 @@
 
 #include <cstdio>
 
-#include "brick/store/disk/calls/credentials.h"
-#include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/attributes/record.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 
 namespace voldfs::store {
 

@@ -8,11 +8,11 @@
 
 #include "brick/base/disk/exists_at.h"
 #include "brick/store/disk/attributes/attr.h"
-#include "brick/store/disk/calls/credentials.h"
-#include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/attributes/keep_times.h"
 #include "brick/store/disk/attributes/record.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/entry/mover_files.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/entry/object.h"

@@ -2,13 +2,13 @@
 
 #include <unistd.h>
 
-#include "brick/store/disk/calls/credentials.h"
-#include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/attributes/entry_marks.h"
 #include "brick/store/disk/attributes/keep_times.h"
 #include "brick/store/disk/attributes/kept_ctime.h"
 #include "brick/store/disk/attributes/record.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/entry/stub_file.h"
 #include "brick/store/ops/backups.h"

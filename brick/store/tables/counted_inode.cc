@@ -5,12 +5,12 @@
 #include <array>
 
 #include "brick/store/disk/attributes/attr.h"
-#include "brick/store/disk/calls/disk.h"
-#include "brick/store/disk/space/holes.h"
 #include "brick/store/disk/attributes/kept_id.h"
-#include "brick/store/disk/calls/magic_link.h"
 #include "brick/store/disk/attributes/record.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/calls/magic_link.h"
+#include "brick/store/disk/space/holes.h"
 
 namespace voldfs::store {
 namespace {

@@ -11,9 +11,9 @@
 
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
-#include "brick/store/tables/directories.h"
 #include "brick/store/disk/handles/id_folder.h"
 #include "brick/store/disk/mapping/mapped_file.h"
+#include "brick/store/tables/directories.h"
 #include "brick/store/tables/subdirectories.h"
 
 namespace voldfs::store {

@@ -7,8 +7,8 @@
 #include <memory>
 #include <vector>
 
-#include "brick/base/mutex.h"
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 
 namespace voldfs::store {

@@ -6,9 +6,9 @@
 
 #include <array>
 
-#include "brick/store/disk/state/boot.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/state/boot.h"
 
 namespace voldfs::store {
 

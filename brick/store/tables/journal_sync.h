@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <unordered_map>
 
-#include "brick/base/mutex.h"
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 
 namespace voldfs::store {

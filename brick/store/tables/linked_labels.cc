@@ -1,7 +1,7 @@
 #include "brick/store/tables/linked_labels.h"
 
-#include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/disk.h"
 #include "brick/store/tables/name_tally.h"
 
 namespace voldfs::store {

@@ -10,8 +10,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "brick/base/mutex.h"
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 
 namespace voldfs::store {

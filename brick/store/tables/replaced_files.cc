@@ -11,9 +11,9 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/disk/listing.h"
+#include "brick/store/disk/attributes/record.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
-#include "brick/store/disk/attributes/record.h"
 #include "brick/store/disk/calls/small_file.h"
 #include "brick/store/tables/open_files.h"
 

@@ -3,8 +3,8 @@
 #include <cerrno>
 #include <span>
 
-#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 

@@ -145,7 +145,7 @@ TEST_F(DoctorTest, Peers_PortOfTheLogIsClosed_ProbeSaysItToo) {
               AllOf(HasSubstr("peers: Port 24106 of server 127.0.0.3 (127.0.0.3), which replicates the cluster "
                               "configuration, is not reachable from this server, although port 24107 is. "
                               "-> Open port 24106"),
-                    HasSubstr("peers: This server has not received the cluster configuration yet. -> ")));
+                    HasSubstr("peers: This server has not received the cluster state yet. -> ")));
   ASSERT_EQ(shell("ip rule del pref 5").code, 0);
   EXPECT_TRUE(eventually([&] { return findings(nodes_[0]).empty(); })) << findings(nodes_[0]);
 }

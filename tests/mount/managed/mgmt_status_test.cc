@@ -71,7 +71,7 @@ TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   EXPECT_TRUE(has(findings(nodes_[0], "is accessible to users other than root"), "chmod 600"));
   fs::permissions(nodes_[1].dir + "/etc/secret", fs::perms(0600));
   fs::create_directories(nodes_[0].state() + "/log.lost");
-  EXPECT_TRUE(has(findings(nodes_[0], "cluster configuration) was moved to"), "rm -r"));
+  EXPECT_TRUE(has(findings(nodes_[0], "configuration changes) was moved to"), "rm -r"));
   // A brick whose disk is not there.
   const std::string brick = nodes_[1].brick("vol-brick");
   ::kill(process_of_brick(brick).value_or(0), SIGKILL);

@@ -10,9 +10,9 @@
 #include <tuple>
 
 #include "brick/base/mutex.h"
+#include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
-#include "brick/store/disk/attributes/xattr.h"
 
 namespace voldfs::store {
 namespace {

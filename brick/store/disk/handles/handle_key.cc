@@ -8,9 +8,9 @@
 #include <array>
 #include <string>
 
+#include "brick/store/disk/calls/small_file.h"
 #include "brick/store/disk/handles/handle.h"
 #include "brick/store/disk/handles/id_folder.h"
-#include "brick/store/disk/calls/small_file.h"
 
 namespace voldfs::store {
 

@@ -19,10 +19,10 @@
 #include "brick/base/disk/former_use.h"
 #include "brick/base/text/input_file.h"
 #include "brick/base/text/json_limits.h"
-#include "brick/store/disk/calls/credentials.h"
-#include "brick/store/disk/handles/handle_key.h"
-#include "brick/store/disk/calls/small_file.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/calls/small_file.h"
+#include "brick/store/disk/handles/handle_key.h"
 
 namespace voldfs::store {
 namespace {

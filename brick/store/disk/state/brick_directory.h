@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "brick/base/mutex.h"
 #include "brick/base/clock.h"
 #include "brick/base/disk/pacer.h"
 #include "brick/base/disk/write_protection.h"
+#include "brick/base/mutex.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/state/identity.h"
 #include "brick/store/disk/state/map_document.h"

@@ -9,9 +9,9 @@
 #include <sstream>
 
 #include "brick/base/disk/sync_file_system.h"
-#include "brick/store/disk/state/boot.h"
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/calls/small_file.h"
+#include "brick/store/disk/state/boot.h"
 
 namespace voldfs::store {
 namespace {

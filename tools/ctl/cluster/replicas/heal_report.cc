@@ -101,7 +101,7 @@ std::string verification_text(const HealSet& set) {
   if (const std::string error = printable(verification.error); !error.empty())
     return fmt::format("Verification: failed at {} UTC: {}\n", when, error);
   const auto& differences = verification.differences;
-  std::string text = fmt::format("Verification: finished at {} UTC; {}; {}\n", when, work,
+  std::string text = fmt::format("Verification: ended at {} UTC; {}; {}\n", when, work,
                                  differences.empty() ? "no differences" : "these files differ:");
   for (const status::Difference& difference : differences) text += difference_text(difference, set);
   return text;

@@ -21,8 +21,8 @@ constexpr int64_t kQuotaMapWaitMs = 15'000;
 constexpr int64_t kQuotaCountWaitMs = 2'000;  // a longer count goes on after the command
 constexpr std::chrono::milliseconds kQuotaPoll{50};
 constexpr const char* kQuotaLockOut =
-    "After this change, servers running release 0.1.0 cannot join the cluster or serve this volume. The same applies "
-    "to 0.3.0 if all servers run 0.4.0 or later. Do you want to continue?";
+    "After this change, servers running release 0.1.0 cannot join the cluster or serve this volume. If all current "
+    "servers run 0.4.0 or later, servers running 0.3.0 cannot do so either. Do you want to continue?";
 
 Explained<mgmt::Request> quota_fields(const VerbLine& line) {
   mgmt::Request fields{.action = OpenEnum<mgmt::QuotaAction>(line.keywords.at(0))};
@@ -120,8 +120,8 @@ std::vector<Verb> quota_verbs() {
            .example = "vol limit-usage /home/ada 10GB",
            .run = manage_quotas,
            .note = "PATH is relative to the root of the volume, and PERCENT is the soft limit.",
-           .details = "After `enable`, servers running release 0.1.0 cannot join the cluster. The same\n"
-                      "applies to 0.3.0 if all servers run 0.4.0 or later.\n"
+           .details = "After `enable`, servers running release 0.1.0 cannot join the cluster. If all\n"
+                      "current servers run 0.4.0 or later, servers running 0.3.0 cannot join either.\n"
                       "`upgrade` converts quotas created by 0.3.0, so that they can be nested and do\n"
                       "not count holes in sparse files. Servers running 0.3.0 then cannot join.\n",
            .tolerated = {"NAME limit-usage PATH SIZE PERCENT PERCENT"}}};

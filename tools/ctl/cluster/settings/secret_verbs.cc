@@ -44,8 +44,8 @@ Explained<Report> begin_rotation(const Place& place, const std::string& name, mg
                       ? "The previous secret is valid until " + time_text(result.at("rotation_ends")) + " UTC.\n"
                       : "The previous secret is no longer valid.\n";
   report->text += fmt::format(
-      "Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} on each client, and run `voldctl "
-      "backup FILE`.\n",
+      "Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} on each client.\n"
+      "Then create a new backup on a server, because older ones contain the previous secret: voldctl backup FILE\n",
       name);
   if (has_older)
     report->text +=

@@ -20,10 +20,14 @@ namespace {
 
 constexpr int64_t kFirstSnapshotWaitMs = 5'000;  // for an election, or for the news that a file is closed
 constexpr std::chrono::milliseconds kFirstSnapshotPoll{100};
-constexpr const char* kEnablingSnapshots =
-    "Enabling snapshots permanently. Servers that run a release before 0.4.0 can then no longer serve this volume.";
 constexpr const char* kSnapshotCosts =
     "Deleted or overwritten data keeps using disk space until the snapshots that contain it are deleted.";
+
+std::string enabling_notice(const Place& place) {
+  std::string text = "This enables snapshots on the volume permanently; see `voldctl snapshot create --help`.";
+  if (runs_older_programs(place)) text += " Servers that run a release before 0.4.0 can then no longer serve it.";
+  return text;
+}
 
 // A brick refuses a snapshot below half of brick.min-free. This leaves it some room to fill up meanwhile.
 bool is_too_full(const status::Brick& live, uint32_t min_free_percent) {
@@ -90,12 +94,12 @@ Explained<PreparedVolume> prepare_for_snapshots(const Place& place, const std::s
     return explain("Nothing was changed: the first snapshot of a volume requires voldmgmt. " + daemon_advice(place));
   const auto ready = check_started(**volume).and_then([&] { return await_ready_for_snapshot(place, name); });
   if (!ready) return explain(ready.error());
-  if (!place.json) fmt::print(stderr, "voldctl: {}\n", kEnablingSnapshots);
+  if (!place.json) fmt::print(stderr, "voldctl: {}\n", enabling_notice(place));
   return enable_snapshots(place, name).map([](const mgmt::VolumePtr& on) { return PreparedVolume{on, true}; });
 }
 
 void note_snapshot_costs(const Place& place, Report& report) {
-  if (place.json) add_note(report, kEnablingSnapshots);  // said beforehand, it would spoil gluster's XML
+  if (place.json) add_note(report, enabling_notice(place));  // said beforehand, it would spoil gluster's XML
   add_note(report, kSnapshotCosts);
 }
 

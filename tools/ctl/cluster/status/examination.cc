@@ -56,7 +56,7 @@ Explained<Json> examination(const Place& place) {
   if (kept.error != 0)
     say(mgmt::finding(
         "error", "state",
-        "The cluster configuration in " + place.state_dir + "/state.json " + kept.trouble() +
+        "The cluster state in " + place.state_dir + "/state.json " + kept.trouble() +
             (nothing ? ", so nothing else can be checked." : ". The remaining checks use its copy, " + kept.path + "."),
         "Start voldmgmt, which rewrites the file."));
   if (nothing) {
