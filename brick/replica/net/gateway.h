@@ -15,37 +15,46 @@
 
 namespace voldfs::replica {
 
-// Accepts all incoming connections of a replica. Only the primary of a replica set runs a BrickServer, and that server
-// starts and stops with the role. The gateway owns the listening sockets instead, so that every replica is always
-// reachable at the same address.
+// Accepts all incoming connections of a replica. A replica set is a group of replicas that store the same files, and
+// only its primary runs a BrickServer, which serves the clients. That server starts and stops with the role. The
+// gateway owns the listening sockets instead, so that every replica is always reachable at the same address.
 //
 // Each connection is authenticated on its own thread, and is then handled according to its kind:
 //
-//   - A client that wants a session is handed to the BrickServer if this replica is serving as the primary.
-//     Otherwise it is refused with kNotPrimary and the current view, which says who the primary is.
+//   - A client that wants a session (to open and lock files) is handed to the BrickServer if that server is running.
+//     Otherwise it is refused with kNotPrimary and the result of Handlers::view, which names the primary.
 //   - Queries without a session (status, volume map, commands, reads by a local mount) are answered by the gateway.
-//   - A link from another replica is passed to Handlers::link.
+//   - A link (a connection from another replica of the set) is passed to Handlers::link.
 //
-// Background threads reload the keyring, apply the options of a new volume map, and forward that map to the other
-// replicas. The replica calls start() once, and calls set_server() whenever it starts or stops serving as the primary.
+// A mount (a client) on the same server may read file data from a secondary, so that the data does not cross the
+// network. Such reads need no session, because a secondary has no BrickServer that could provide one.
+//
+// Background threads reload the keyring, apply the options of a new volume map (the volume's configuration), and
+// forward that map to the other replicas. The replica calls start() once, and calls set_server() whenever it starts or
+// stops serving as the primary.
 class Gateway {
  public:
   // The callbacks into the replica. They run concurrently on the gateway's threads, from start() until stop() has
-  // returned. Except for map_changed, they are called without any lock of the gateway.
+  // returned. They are called without any lock of the gateway, except for map_changed. That callback runs under the
+  // lock that serializes new maps, so it must not call stop(), set_server() or anything else that may wait for the
+  // gateway.
   struct Handlers {
     std::function<wire::ViewBody()> view;  // Returns who the primary is, and whether this replica serves.
     std::function<std::string()> status;   // Returns the replica's status as JSON.
     std::function<std::string(std::string_view)> command;  // Runs a JSON command, and returns the JSON answer.
     std::function<void(LinkKind, Link&)> link;             // Serves a link, which is closed when the call returns.
     std::function<void()> map_changed;                     // Reports a new volume map. These calls never overlap.
-    PrimarySearches* searches = nullptr;                   // If not null, tracks the clients that ask for the primary.
-    server::MountReports* mount_reports = nullptr;         // If not null, receives the reports that mounts send.
-    CopyReader read{};  // Reads file data for a local mount. It is empty on an arbiter.
+    // If not null, tracks the clients that keep asking who the primary is, which shows that they cannot reach it.
+    PrimarySearches* searches = nullptr;
+    // If not null, receives the reports of mounts whose calls hang or fail, so that the status can show them.
+    server::MountReports* mount_reports = nullptr;
+    CopyReader read{};  // Reads file data for a local mount. The function is unset on an arbiter, which has no files.
   };
 
-  // Starts to listen on the addresses in `options`. `directory` and `access` must outlive the gateway. A link stays
-  // open for `secret_grace_ms` after its secret has become invalid, because the replicas do not all learn of a new
-  // secret at the same moment.
+  // Starts to listen on the addresses in `options`. `directory` is the brick's directory, which stores the replica's
+  // identity and the volume map, and `access` decides who may connect. Both must outlive the gateway. A link stays open
+  // for `secret_grace_ms` after its secret has become invalid, because the replicas do not all learn of a new secret at
+  // the same moment.
   static Explained<std::unique_ptr<Gateway>> start(const server::BrickServerOptions& options,
                                                    store::BrickDirectory& directory, server::AccessControl& access,
                                                    Handlers handlers, int64_t secret_grace_ms = 0);

@@ -16,7 +16,7 @@ struct GatewayContext {
   store::BrickDirectory& directory;
   server::AccessControl& access;
   const Gateway::Handlers handlers;
-  const std::function<void()> apply_map;  // Called after a connection has stored a new volume map.
+  const std::function<void()> apply_map;  // Called after a connection has stored a new volume map (configuration).
   const int64_t secret_grace_ms;          // How long a link stays open after its secret has become invalid.
   Mutex<LockLevel::kGateway> server_mutex{};
   server::BrickServer* server GUARDED_BY(server_mutex) = nullptr;  // Null unless this replica runs the brick server.
@@ -24,7 +24,7 @@ struct GatewayContext {
 
 // One incoming connection of a replica, from accept() until it is closed or handed to the brick server. After the
 // handshake, the connection turns out to be a client that wants a session (which only the primary's server can
-// provide), a series of queries without a session, or a link from another replica.
+// provide), a series of queries without a session, or a link (a connection from another replica of the set).
 //
 // The Gateway creates one object for each connection and runs serve() on a dedicated thread, so that all I/O can simply
 // block. Any thread may call the other methods, which the Gateway uses to limit the number of connections, to enforce a
@@ -73,7 +73,7 @@ class GatewayConnection {
   unique_fd socket_ GUARDED_BY(mutex_);  // Only the thread in serve() moves the socket away.
   Phase phase_ GUARDED_BY(mutex_) = Phase::kHandshake;
   server::ConnectionInfo info_ GUARDED_BY(mutex_);
-  // When the secret of info_ was first found to be invalid, or 0 while it is valid.
+  // The boottime_ms() at which the secret of info_ was first found to be invalid, or 0 while the secret is valid.
   int64_t secret_ended_ms_ GUARDED_BY(mutex_) = 0;
 };
 

@@ -25,17 +25,17 @@ inline constexpr size_t kGatewayLinksMax = 256;
 // limit, new connections are closed at once.
 inline constexpr size_t kGatewayThreadsMax = 4096;
 
-// The interval between attempts to forward a new volume map to a replica.
+// The interval between attempts to forward a new volume map (the volume's configuration) to a replica.
 inline constexpr int64_t kMapRelayMs = 500;
 
 // The interval between tests of the network paths between secondaries.
 inline constexpr int64_t kPeerPathsEveryMs = 3'000;
 
-// A primary with only one secondary tests its network paths when the stream has stalled for this long.
+// A primary with only one secondary tests its network paths when its stream of changes has stalled for this long.
 inline constexpr int64_t kStallBeforePathTestMs = 1'000;
 
-// A mount sends a heartbeat every second, or asks for the primary just as often while it has none. A mount that has
-// sent nothing for this long counts as neither connected nor searching.
+// A mount (a client) sends a heartbeat every second, or asks who the primary is just as often while it reaches no
+// primary. A mount that has sent nothing for this long counts as neither connected nor searching.
 inline constexpr int64_t kMountSilenceMs = 2'500;
 
 // A client that has been searching for the primary for this long is shown in the status.

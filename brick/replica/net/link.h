@@ -10,8 +10,9 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 
-// This folder contains the networking of a replica, which is one of the servers' copies of a brick. This header is its
-// entry point. docs/reference/wire-protocol.md ("Links between replicas") has the byte formats.
+// This folder contains the networking of a replica. A brick is a directory that stores part of a volume, a replica is
+// one copy of a brick, and all copies together form a replica set. One of them, the primary, serves the clients. This
+// header is its entry point. docs/reference/wire-protocol.md ("Links between replicas") has the byte formats.
 //
 // The replicas of a set talk to each other over links. A link is a separate TCP connection for one purpose, so that a
 // large transfer never queues in front of a heartbeat. One replica calls a Dialer, which connects, authenticates and
@@ -41,7 +42,7 @@ enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4,
 inline constexpr uint64_t kLinkCtimes = 1;
 
 // A secondary may refuse an update that conflicts with its copy, and a heal says which logged changes explain the data
-// that it replaces.
+// that the heal replaces.
 inline constexpr uint64_t kLinkRepair = 2;
 
 // The stream carries kStreamProbe messages, which detect a path that drops large frames.
@@ -56,7 +57,7 @@ inline constexpr uint64_t kLinkProvisional = 16;
 // Comparisons are throttled, store their progress, and can compare single names.
 inline constexpr uint64_t kLinkPasses = 32;
 
-// A kVotes link reports which mounts are searching for the primary.
+// A kVotes link reports which mounts (clients) are searching for the primary.
 inline constexpr uint64_t kLinkSearches = 64;
 
 // The primary may tell a secondary to fetch the stream from another secondary.
@@ -123,8 +124,8 @@ class Link {
   virtual Transit transit() const { return {}; }
 };
 
-// Opens a link to a replica of the set, which is identified by its voter id or by its id in the volume map. The call
-// blocks, and gives up within a second or two.
+// Opens a link to a replica of the set, which is identified by its voter id or by its id in the volume map (the
+// volume's configuration). The call blocks, and gives up within a second or two.
 using Dialer = std::function<Result<std::unique_ptr<Link>>(const Id& replica, LinkKind kind)>;
 
 }  // namespace voldfs::replica

@@ -12,7 +12,7 @@ namespace voldfs::replica {
 
 // The structure is sent as it is in memory, so its layout must not change.
 struct LinkOpening {
-  Id from;            // The sender's voter id.
+  Id from;            // The sender's voter id, which is its id in elections and changes with each initialization.
   Id to;              // The intended receiver, by its voter id or its id in the volume map.
   uint64_t features;  // The sender's feature bits. The answer has those that both ends support.
   uint32_t status;    // In the answer, 0 if the link is accepted, and otherwise an errno.

@@ -26,7 +26,7 @@ class LinkProbe {
   LinkProbe& operator=(const LinkProbe&) = delete;
 
   // Sets the replica that serves as a reference. A slow path is reported only if the probed replica has a fast path to
-  // `third`, because otherwise no other primary would do better. If `third` is none, the probe sends nothing.
+  // `third`, because otherwise no other primary would do better. If `third` is the null id, the probe sends nothing.
   void compare_with(const Id& third);
 
   // Returns true from the start of a measurement until a measurement has found the path fast. The result is therefore

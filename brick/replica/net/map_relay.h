@@ -29,7 +29,8 @@ class MapRelay {
 
   store::BrickDirectory& directory_;
   server::AccessControl& access_;
-  // For each replica, the value of BrickDirectory::maps_taken() for the last map that it has answered.
+  // For each replica, the last map that it has accepted or rejected. A map is identified by
+  // BrickDirectory::maps_taken(), which counts the maps that this replica has stored.
   std::map<Id, uint64_t> answered_;
 };
 

@@ -15,8 +15,9 @@ namespace voldfs::replica {
 // and may be empty. `cut` cancels the attempt. The errors are those of client::Connection::open().
 //
 // If the peer rejects the current secret, the function tries the previous one, because the replicas do not all learn of
-// a new secret at the same moment. It does not do so if links require the servers' key (AccessPolicy::is_guarded()),
-// because a client that knows the previous secret could then pose as the peer.
+// a new secret at the same moment. It does not do so if links require the servers' key (a second secret that clients
+// never receive; see AccessPolicy::is_guarded()), because a client that knows the previous secret could then pose as
+// the peer.
 Result<std::unique_ptr<client::Connection>> connect_to_peer(const store::Identity& self,
                                                             const server::AccessPolicy& policy,
                                                             const std::string& source_address, const ReplicaEntry& peer,

@@ -24,8 +24,9 @@ namespace voldfs::replica {
 // return the latest results without waiting. Any thread may call any method.
 class PeerPaths {
  public:
-  // `primary` returns the voter id of the current primary, or none. That function, `directory` and `access` must remain
-  // usable until stop() has returned. `source_address` is the local address to connect from, and may be empty.
+  // `primary` returns the voter id (the id in elections) of the current primary, or the null id if no primary is known.
+  // That function, `directory` and `access` must remain usable until stop() has returned. `source_address` is the local
+  // address to connect from, and may be empty.
   PeerPaths(store::BrickDirectory& directory, server::AccessControl& access, std::string source_address,
             std::function<Id()> primary);
 
@@ -39,8 +40,8 @@ class PeerPaths {
   // second takes effect.
   void note_stall();
 
-  // Returns the replica whose network port the primary's test has found to be broken, or none. That is this replica if
-  // both paths drop large frames, and the secondary if only its path does.
+  // Returns the replica whose network port the primary's test has found to be broken. That is this replica if both
+  // paths drop large frames, and the secondary if only its path does. Otherwise the result is the null id.
   Id broken_port() const;
 
  private:
@@ -55,7 +56,7 @@ class PeerPaths {
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::vector<Id> losing_frames_ GUARDED_BY(mutex_);
   Id broken_port_ GUARDED_BY(mutex_);
-  int64_t stalled_ms_ GUARDED_BY(mutex_) = 0;  // When note_stall() last requested a test.
+  int64_t stalled_ms_ GUARDED_BY(mutex_) = 0;  // The boottime_ms() at which note_stall() last requested a test.
   BackgroundThread thread_;
 };
 

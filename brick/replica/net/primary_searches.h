@@ -10,7 +10,7 @@
 
 namespace voldfs::replica {
 
-// A mount that is searching for the primary. Replicas send this structure to each other as it is in memory.
+// A mount (a client) that is searching for the primary. Replicas send this structure to each other as it is in memory.
 struct Searcher {
   Id client;
   uint64_t host = 0;  // A hash of the mount's address, or 0 if it uses the unix socket.
@@ -18,8 +18,8 @@ struct Searcher {
 static_assert(sizeof(Searcher) == 24);
 
 // Tracks the clients that keep asking this replica who the primary is. A client does that only while it cannot reach a
-// primary. So if the set has a primary, such a search shows that the client is cut off from it, which the replicas' own
-// heartbeats cannot reveal.
+// primary. So if the set has a primary, such a search shows that the client is cut off from that primary. The replicas'
+// own heartbeats cannot reveal this.
 //
 // Each replica has one PrimarySearches. The Gateway creates an Entry for each connection that asks. The status shows
 // lasting(), and mounts() is sent to the other replicas, so that the primary can hand its role to a replica that more
@@ -29,6 +29,7 @@ class PrimarySearches {
     Searcher searcher;
     std::string address;
     bool may_mount;
+    // The times of the first and the last question, as values of boottime_ms().
     int64_t since_ms, asked_ms;
   };
 

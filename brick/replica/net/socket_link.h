@@ -28,7 +28,8 @@ class SocketLink final : public Link {
 
   const Id& peer() const override { return peer_; }
 
-  // Sets the peer's voter id. The side that has connected learns it only from the peer's LinkOpening.
+  // Sets the peer's voter id (its id in elections). The side that has connected learns it only from the peer's
+  // LinkOpening.
   void set_peer(const Id& peer) { peer_ = peer; }
   uint64_t features() const override { return features_; }
   void set_features(uint64_t features) { features_ = features; }

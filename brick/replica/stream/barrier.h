@@ -9,7 +9,7 @@ namespace voldfs::replica {
 
 // Tracks the operations that are in progress, so that another thread can wait for them or block new ones. The Sequencer
 // wraps each change of the primary's files in enter() and leave(). A reply then uses await_entered(), and a checkpoint
-// uses freeze() and thaw() to get a moment in which nothing changes.
+// (a sync of all files up to one change) uses freeze() and thaw() to get a moment in which nothing changes.
 //
 // The class resembles a reader-writer lock in which the operations are the readers. Unlike such a lock, it can wait for
 // the earlier operations without blocking later ones, and it knows how long the oldest one has been running, which

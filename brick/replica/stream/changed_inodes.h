@@ -10,9 +10,9 @@
 
 namespace voldfs::replica {
 
-// Estimates how many different inodes have changed after a given index of the replication stream. The primary's
-// Sequencer calls note() for every change, and the status uses the estimate to show how much a replica that is out of
-// sync has missed.
+// Estimates how many different inodes have changed after a given index of the replication stream (the numbered sequence
+// of the primary's changes). The primary's Sequencer calls note() for every change, and the status uses the estimate to
+// show how much a replica that is out of sync has missed.
 //
 // An exact set could grow without bound, so the class uses linear counting (Whang, Vander-Zanden and Taylor, 1990).
 // Inodes are hashed into a fixed number of buckets, each bucket stores the index of its last change, and the estimate

@@ -17,14 +17,16 @@ namespace voldfs::replica {
 // What the primary knows about the progress of one secondary. Times are values of boottime_ms().
 struct FollowerState {
   Report report;  // The last report that the secondary has sent in this term.
-  // The resend buffer keeps the records after this index for the secondary, as long as they fit.
+  // The ResendBuffer (the newest records in memory) keeps the records after this index for the secondary, as long as
+  // they fit.
   uint64_t kept_after = 0;
   uint64_t features = 0;  // The kLink... feature bits of its link.
-  // The other secondary that relays the records to this one (see relay.h), or none if the primary sends them itself.
+  // The other secondary that relays the records to this one (see relay.h), or the null id if the primary sends them
+  // itself.
   Id middle{};
   bool is_streaming = false;   // True between CommitTracker::attach() and detach().
   bool is_awaited = false;     // True if replies wait for this secondary.
-  bool is_slow = false;        // If true, writers are not throttled to let it catch up.
+  bool is_slow = false;        // If true, writers are not throttled for this secondary unless it is awaited.
   uint64_t awaited_after = 0;  // Replies for records up to this index may not have waited for it.
   int64_t reported_ms = 0;     // When its last report arrived, or 0 if none has.
   int64_t progressed_ms = 0;   // When it last applied a record or was up to date.
@@ -36,17 +38,18 @@ struct FollowerState {
 // replicas, the secondaries, as records with consecutive indexes. A reply is released when three conditions hold:
 //
 //   - Every awaited secondary has applied the records that precede the reply.
-//   - At least min-in-sync replicas, including the primary, are in sync.
+//   - At least min-in-sync replicas, including the primary, are on the in-sync list.
 //   - The primary holds its lease, so no other primary can have been elected.
 //
-// A view (view/view.h) is the set's agreed list of the replicas that are in sync. A secondary is awaited if a stored or
-// proposed view lists it as in sync, or if such a view is about to be proposed. The tracker waits for all of these and
-// not just for a majority, so that any replica in sync can take over without losing an acknowledged change.
+// A view (view/view.h) is the set's agreed configuration. It contains the in-sync list, which names the replicas that
+// may be elected. A secondary is awaited if a stored or proposed view has it on that list, or if such a view is about
+// to be proposed. The tracker waits for all of these and not just for a majority, so that any in-sync replica can take
+// over without losing an acknowledged change.
 //
-// One tracker exists for each term of a primary. The threads that serve requests call the methods that wait. The thread
-// that streams to a secondary calls attach(), take_report() and detach(). The membership thread decides who is awaited,
-// and calls close() when the term is over. Any thread may call any method. Secondaries are identified by their voter
-// ids.
+// One tracker exists for each term (the period from a primary's election until it loses the role). The threads that
+// serve requests call the methods that wait. The thread that streams to a secondary calls attach(), take_report() and
+// detach(). The membership thread decides who is awaited, and calls close() when the term is over. Any thread may call
+// any method. Secondaries are identified by their voter ids (their ids in elections).
 class CommitTracker {
  public:
   // `buffer` must outlive this object. `has_lease` is called with the tracker's lock held, and must not block.
@@ -69,7 +72,7 @@ class CommitTracker {
 
   // Waits until no secondary is too far behind (see kBacklogMax and kUnwrittenBytesMax), or the tracker is closed. Then
   // counts `bytes` as part of the backlog until release_backlog(). The call also waits for a secondary that is still
-  // catching up, because a fast writer would otherwise keep it from ever getting in sync.
+  // catching up, because a fast writer would otherwise keep it from ever reaching the in-sync list.
   void reserve_backlog(size_t bytes);
   void release_backlog(size_t bytes);
 
@@ -93,11 +96,12 @@ class CommitTracker {
   // Returns the gate that throttles large writes. The tracker tells it which records have been applied.
   StreamGate& gate() { return gate_; }
 
-  // Returns true if the tracker is open, the primary holds its lease, and at least min-in-sync replicas are both in
-  // sync and connected.
+  // Returns true if the tracker is open, the primary holds its lease, and at least min-in-sync replicas are both on the
+  // in-sync list and connected.
   bool is_serving() const;
 
-  // Returns false if no request has run in this term, and none can run before a secondary has attached.
+  // Returns true if requests may have run in this term, because a secondary has attached or a view has had a
+  // min-in-sync below 2.
   bool may_have_served() const;
 
   // Returns the disk space of the awaited secondary with the fewest free bytes, and the inode counts of the one with
@@ -113,7 +117,7 @@ class CommitTracker {
   void set_awaited(const View& stored, std::span<const Id> joining);
 
   // Starts to await a secondary, before a view that includes it is proposed. Returns false and does nothing if the
-  // secondary is not streaming, because a heal may be about to modify its copy.
+  // secondary is not streaming, because a heal (a repair from the primary's files) may be about to modify its copy.
   bool begin_awaiting(const Id& voter);
 
   // Marks the peer of `link` as streaming until detach(), and returns where to continue sending. `link` must stay valid
@@ -125,10 +129,11 @@ class CommitTracker {
   void take_report(const Id& voter, Report report);
   void take_digest(const Id& voter, const RangeDigest& read);
 
-  // Sets FollowerState::is_slow.
+  // Marks a secondary as slow or not. Unless it is awaited, reserve_backlog() does not wait for a slow secondary.
   void set_slow(const Id& voter, bool is_slow);
 
-  // Sets FollowerState::middle, until the stream ends or the tracker is closed. Does nothing if the secondary's link
+  // Makes the secondary `voter` fetch its records from the secondary `middle`, or from the primary if `middle` is the
+  // null id. The setting lasts until the stream ends or the tracker is closed. Does nothing if the secondary's link
   // lacks kLinkChain.
   void set_middle(const Id& voter, const Id& middle);
   Id middle_of(const Id& voter) const;
@@ -168,7 +173,7 @@ class CommitTracker {
   uint64_t flushed_ GUARDED_BY(mutex_) = 0;
   size_t reserved_bytes_ GUARDED_BY(mutex_) = 0;  // The sum of the reservations of reserve_backlog().
   size_t minimum_ GUARDED_BY(mutex_) = 1;         // The stored view's min-in-sync.
-  size_t in_sync_ GUARDED_BY(mutex_) = 0;         // The number of replicas in sync in the stored view.
+  size_t in_sync_ GUARDED_BY(mutex_) = 0;         // The length of the stored view's in-sync list.
   bool is_closed_ GUARDED_BY(mutex_) = false, may_have_served_ GUARDED_BY(mutex_) = false;
 };
 

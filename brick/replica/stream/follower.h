@@ -26,8 +26,9 @@ namespace voldfs::replica {
 // comments say otherwise.
 //
 // The local copy is called exact while it equals the primary's tree at a known position of the stream. If an update or
-// a sync fails, the copy is no longer exact, and accepts no record until the primary has healed it. An update that does
-// not fit the copy is instead refused before it changes anything, because the damaged copy may be the primary's.
+// a sync fails, the copy is no longer exact, and accepts no record until the primary has healed it (compared the files
+// and copied the differences). An update that does not fit the copy is instead refused before it changes anything,
+// because the damaged copy may be the primary's.
 class Follower {
  public:
   // `copy` and `pacer` must outlive this object. Updates are reported to `pacer` as client activity, so that it can
@@ -38,7 +39,7 @@ class Follower {
   Follower& operator=(const Follower&) = delete;
 
   // Applies the records from a kStream link until the stream ends, and returns the reason:
-  //   ESTALE     `is_current` has returned false, which means that the primary's term is over.
+  //   ESTALE     `is_current` has returned false, which means that the primary has lost its role.
   //   EUCLEAN    The copy is not exact, or has refused an update (see refused()).
   //   EPROTO     A message is malformed, or a record is out of order.
   //   ETIMEDOUT  The primary has sent nothing for kStreamSilenceMs.
@@ -55,7 +56,8 @@ class Follower {
   // Waits until all background syncs and reads have finished.
   void await_syncs();
 
-  // Tells the primary that this replica is shutting down, so that the primary removes it without waiting for a timeout.
+  // Tells the primary that this replica is shutting down, so that the primary stops waiting for this replica without
+  // waiting for a timeout.
   void announce_stop();
   bool is_stopping() const { return is_stopping_.load(); }
 
@@ -65,11 +67,11 @@ class Follower {
   // An update that conflicts with this copy. The copy stays exact while the primary learns how the other replicas have
   // fared with the update, and decides which side is damaged.
   struct Refused {
-    uint64_t term = 0;        // The term of the primary that sent the update.
+    uint64_t term = 0;        // The term (election number) of the primary that sent the update.
     Position position;        // The copy's position before the update.
     std::vector<Item> items;  // What must be repaired if this copy loses.
     Conflict conflict;
-    bool is_confirmed = false;  // True if a stored digest confirms this copy's size of the file.
+    bool is_confirmed = false;  // True if a digest from an earlier comparison confirms this copy's size of the file.
     InodeKey source{};          // The source file, if the update copies data between files.
   };
 
@@ -77,8 +79,9 @@ class Follower {
   // entitled to call follow() may call this method.
   const Refused* refused() const;
 
-  // Marks the items of the refused update, if there is one, as damaged. Call it when the primary starts to heal this
-  // replica, which means that this copy has lost the conflict. The same thread rule applies as for refused().
+  // Marks the items (entries, attributes and ranges) of the refused update, if there is one, as damaged. Call it when
+  // the primary starts to heal this replica, which means that this copy has lost the conflict. The same thread rule
+  // applies as for refused().
   void accept_repair();
 
  private:
@@ -92,7 +95,7 @@ class Follower {
   // Returns true if the record changes a file whose copy is blocked as damaged until it is repaired.
   bool is_withheld(const RecordView& record) const;
 
-  // Returns true if the stored digests match this copy of the file that the record changes.
+  // Returns true if the digests from an earlier comparison match this copy of the file that the record changes.
   bool is_confirmed(const RecordView& record) const;
 
   // These methods start the background work of a kCover record. The first logs and prefetches the items that are about

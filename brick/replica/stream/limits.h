@@ -10,7 +10,8 @@ namespace voldfs::replica {
 // The ResendBuffer allocates memory in chunks of this size. No record may be larger.
 inline constexpr size_t kChunkBytes = size_t{1} << 20;
 
-// When the buffer needs more chunks than this, it drops the oldest. A secondary that still needs that chunk is healed.
+// When the buffer needs more chunks than this, it drops the oldest. A secondary that still needs that chunk must be
+// healed, which means that the files are compared and the differences are copied.
 inline constexpr size_t kChunksMax = 64;
 
 // This many free chunks are kept for reuse, because faulting in new pages slows a steady writer down.
@@ -48,8 +49,8 @@ inline constexpr size_t kSyncThreadsMax = 16;
 // of that copy as ordinary writes.
 inline constexpr size_t kRangeDigestsMax = 1024;
 
-// RecentItems remembers an item for at most kRecentMs, in a table with kRecentItemsMax slots. Page-aligned writes
-// within the same kRecentStretchBytes of a file count as one item.
+// RecentItems remembers an item (an entry, attributes or a range that was prefetched) for at most kRecentMs, in a table
+// with kRecentItemsMax slots. Page-aligned writes within the same kRecentStretchBytes of a file count as one item.
 inline constexpr int64_t kRecentMs = 30'000;
 inline constexpr size_t kRecentItemsMax = 16'384;
 inline constexpr uint64_t kRecentStretchBytes = uint64_t{16} << 20;
@@ -77,9 +78,9 @@ inline constexpr int64_t kGateSlowAfterUs = 500'000, kGateOpenUs = 15'000'000;
 inline constexpr size_t kStreamProbeBytes = 9'216;
 inline constexpr int64_t kProbeEveryMs = 2'000;
 
-// While files change, the primary takes a checkpoint every kCheckpointEveryMs. After a kill, everything written since
-// the last checkpoints has to be compared. So once kBurstBytes have been written, checkpoints also follow as soon as
-// nothing has changed for kBurstEndMs.
+// While files change, the primary takes a checkpoint (a sync of all files up to one change) every kCheckpointEveryMs.
+// After a kill, everything written since the last checkpoints has to be compared. So once kBurstBytes have been
+// written, checkpoints also follow as soon as nothing has changed for kBurstEndMs.
 inline constexpr int64_t kCheckpointEveryMs = 30'000;
 inline constexpr uint64_t kBurstBytes = uint64_t{16} << 20;
 inline constexpr int64_t kBurstEndMs = 2'000;

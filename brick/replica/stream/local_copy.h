@@ -29,7 +29,7 @@ namespace voldfs::replica {
 //
 // The replica opens one LocalCopy at startup (an arbiter stores no files and has none). The Sequencer uses it while the
 // replica is the primary, and the Follower while it is a secondary. The object outlives these roles, so that a failover
-// keeps the position and the buffered records. Any thread may call any method.
+// keeps the position (the last change that the copy contains) and the buffered records. Any thread may call any method.
 class LocalCopy {
  public:
   // Opens the copy. `root` is the brick's directory and `dot` is its `.voldfs` directory; both descriptors must stay
@@ -51,9 +51,9 @@ class LocalCopy {
   // Returns true if the tree is exactly at the journal's position, which is required to apply further records.
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
 
-  // Marks this copy of `items` as damaged, and requests a heal from the primary. That heal compares the whole inodes,
-  // and saves what it replaces in the quarantine. The method also requests a sweep (a comparison of all metadata) to
-  // find further damage. It waits for the disk.
+  // Marks this copy of `items` (entries, attributes and ranges) as damaged, and requests a heal, in which the primary
+  // sends the differences. That heal compares the whole inodes, and saves what it replaces in the quarantine. The
+  // method also requests a sweep (a comparison of all metadata) to find further damage. It waits for the disk.
   void accept_repair(std::span<const Item> items, const Reason& reason);
 
   // Tells the administrator about damage that belongs to no single inode, by a log line and a quarantine entry. No

@@ -26,34 +26,36 @@ enum StreamMessage : uint16_t {
   kStreamReport = 259,
   // Filler bytes, which a network path that drops large frames fails to deliver.
   kStreamProbe = 260,
-  // The voter id of the secondary that will relay the next records, or zeros if the primary sends them again.
+  // The voter id (the id in elections) of the secondary that will relay the next records, or zeros if the primary sends
+  // them again.
   kStreamMiddle = 261,
   kStreamDigest = 262,  // A RangeDigest.
 };
 
-// Identifies the primary's term, so that a secondary can reject a primary that has been replaced.
+// Identifies the primary's term (election number), so that a secondary can reject a primary that has been replaced.
 struct Opening {
   Id lineage;  // The random id of the replica set.
   uint64_t term;
-  uint64_t attempt;  // Increases within a term, so that a delayed link cannot displace a newer one.
+  uint64_t attempt;  // Increases with new links in a term, so that a delayed link cannot displace a newer one.
 };
 static_assert(sizeof(Opening) == 32);
 
 // The secondary's answer to an Opening. The primary decides from it whether the secondary can continue with the stream
-// or needs a heal. Each flag is 0 or 1.
+// or needs a heal, which compares the files and copies the differences. Each flag is 0 or 1.
 struct Greeting {
   // kOtherTerm means that the secondary does not follow this term, or has seen a later attempt. kUnavailable means that
   // it cannot take the link at present, for example because it is stopping or its disk has failed.
   enum class Answer : uint8_t { kAccepted = 1, kOtherTerm = 2, kUnavailable = 3 };
 
-  Position position;  // How far the secondary's copy has come.
+  Position position;  // The last change that the secondary's copy contains.
   Answer answer;
   Condition condition;  // How reliably the copy matches `position`.
   uint8_t is_full;      // An update has failed for lack of disk space.
   // The next record of this term conflicts with the secondary's copy. The greeting is then followed by the InodeKey of
   // the inode that is in the way, or by zeros.
   uint8_t has_refused;
-  uint8_t is_confirmed;  // A stored digest confirms the secondary's size of the file in the refused update.
+  // A digest from an earlier comparison confirms the secondary's size of the file in the refused update.
+  uint8_t is_confirmed;
   // The disk still has everything that the secondary has synced. After a total power loss, a heal may therefore leave
   // the comparison of unsynced data for later (a provisional heal).
   uint8_t may_defer;
@@ -72,7 +74,7 @@ static_assert(sizeof(RangeDigest) == 16);
 // The fixed-size part of a Report.
 struct ReportHead {
   uint64_t applied = 0;           // The index of the last record that was applied.
-  Position checkpointed;          // The position of the last completed checkpoint.
+  Position checkpointed;          // The position of the last completed checkpoint (a sync of all files).
   uint64_t unwritten_bytes = 0;   // The data in the page cache that is not written back yet.
   server::ReplicaSet::Room room;  // The size and free space of the secondary's file system.
   uint64_t is_stopping = 0;       // 1 if the secondary is shutting down and asks to be removed.

@@ -13,8 +13,9 @@
 
 // The format of the records that a primary streams to its secondaries (docs/reference/replica-stream.md). A record
 // consists of a RecordHeader, the encoded items, a body and ctimes, without padding. Items (tree/item.h) name the parts
-// of the tree that the record affects. Each record has its own position in the stream. The structures with a
-// static_assert are sent as they are in memory, so their layout must not change.
+// of the tree that the record affects. Each record has its own position in the stream, which consists of the primary's
+// term (election number) and a consecutive index. The structures with a static_assert are sent as they are in memory,
+// so their layout must not change.
 namespace voldfs::replica {
 
 enum class RecordKind : uint32_t {
@@ -22,8 +23,9 @@ enum class RecordKind : uint32_t {
   kTerm = 1,
   // Changes the items. The body is an encoded update (tree/update_codec.h). Only this kind may carry ctimes.
   kUpdate = 2,
-  // Announces items that are about to change, so that the secondary adds them to its dirty-region log and prefetches
-  // them. Alternatively, the body is a FileRange that is about to be copied, and the secondary returns its digest.
+  // Announces items that are about to change, so that the secondary adds them to its dirty-region log (the durable list
+  // of what may differ after a crash) and prefetches them. Alternatively, the body is a FileRange that is about to be
+  // copied, and the secondary returns its digest.
   kCover = 3,
   // Makes an inode or the whole file system durable. The body is a SyncRecord.
   kSync = 4,

@@ -18,9 +18,9 @@
 // reports a failure: the primary notices that the tail makes no progress, and resumes sending to it directly.
 namespace voldfs::replica {
 
-// The middle's end of a relay. It sends records from the middle's resend buffer, which contains only records that the
-// middle has applied. The thread of the incoming link runs serve(), and the thread that applies the stream calls
-// wake(). Any thread may call any method.
+// The middle's end of a relay. It sends records from the middle's ResendBuffer, which keeps in memory the newest
+// records that the middle has applied. The thread of the incoming link runs serve(), and the thread that applies the
+// stream calls wake(). Any thread may call any method.
 class RelaySender {
  public:
   explicit RelaySender(const ResendBuffer& buffer) : buffer_(buffer) {}

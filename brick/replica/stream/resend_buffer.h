@@ -13,9 +13,9 @@
 
 namespace voldfs::replica {
 
-// Holds the newest records of the replication stream in memory, in their wire format. A secondary that has merely
-// fallen behind, for example after a reconnect, can continue from this buffer and needs no heal (a comparison of the
-// files).
+// Holds the newest records of the replication stream in memory, in their wire format. Each record has a position, which
+// consists of the primary's term (election number) and a consecutive index. A secondary that has merely fallen behind,
+// for example after a reconnect, can continue from this buffer and needs no heal (a comparison of the files).
 //
 // Each replica with data has one buffer, in its LocalCopy. On the primary, the Sequencer appends records, and each
 // sending thread calls find() once and then read() repeatedly with its own Cursor. A secondary appends the records that

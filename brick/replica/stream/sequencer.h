@@ -19,7 +19,8 @@
 // requests. It describes each change of its disk in a record, and sends the records in one order to the other replicas,
 // the secondaries. This sequence of records is the stream. A record's position consists of a term (the number of the
 // election that chose the primary) and a consecutive index. A secondary that can no longer continue from its position
-// needs a heal, which copies the differences from the primary (see ../heal).
+// needs a heal, which copies the differences from the primary (see ../heal). A replica is "in sync" if it is on the
+// set's agreed list of the replicas that replies wait for and that may be elected.
 //
 // A write takes this path:
 //
@@ -27,7 +28,7 @@
 //   2. The primary makes the system call, and Sequencer::append() adds a record to the ResendBuffer.
 //   3. One thread for each secondary sends the record from that buffer (send_stream()).
 //   4. The secondary's Follower applies the record and reports its index.
-//   5. The CommitTracker releases the reply to the client once all secondaries in sync have reported that index.
+//   5. The CommitTracker releases the reply to the client once all in-sync secondaries have reported that index.
 //
 // The other headers divide the work as follows:
 //
@@ -38,8 +39,9 @@
 namespace voldfs::replica {
 
 // Puts the concurrent changes of a primary into a single order. It assigns each change a position, notes the change in
-// the journal, and appends its record to the resend buffer. The stream carries the outcomes of requests and not the
-// requests themselves, because an outcome depends on free space and on the order of threads.
+// the journal (the replica's record of its position and its changes), and appends its record to the resend buffer. The
+// stream carries the outcomes of requests and not the requests themselves, because an outcome depends on free space and
+// on the order of threads.
 //
 // Each Term (role/term.h) owns one Sequencer, and begin_term() must be called first. The threads that serve requests
 // then report their changes through the UpdateSink interface. The threads that heal replicas and take checkpoints use
@@ -60,7 +62,10 @@ class Sequencer final : public UpdateSink {
   // kill), the old records are dropped, and every other replica needs a heal.
   Result<void> begin_term(uint64_t term);
 
-  // These methods implement UpdateSink, which documents them.
+  // These methods implement UpdateSink (tree/update_sink.h). A change calls begin(), which waits until its items are
+  // covered and the backlog has space, then append() for each update, and finally end(). sync() and read_everywhere()
+  // make all replicas sync an inode or read a range, and wait for them. disk_failed() calls `failed`, and marks this
+  // copy as inexact.
   Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) override;
   void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
               std::span<const InodeCtime> ctimes) override;
@@ -71,8 +76,8 @@ class Sequencer final : public UpdateSink {
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
   void disk_failed(Error error, std::span<const Item> items) override;
 
-  // Waits for the changes that are in progress, and returns a position that includes them. A reply waits for the commit
-  // of this position, because its request may have seen a change that had no position yet.
+  // Waits for the changes that are in progress, and returns a position that includes them. A reply waits until the
+  // secondaries have applied this position, because its request may have seen a change that had no position yet.
   Position settled_position();
 
   // Waits for the changes that are in progress, blocks new records until thaw(), and returns the last position.
@@ -129,7 +134,8 @@ class Sequencer final : public UpdateSink {
   // Throttles a change until the local disk and the secondaries can take `data_bytes` more, and reserves these bytes.
   void await_backlog_space(size_t data_bytes);
 
-  // Handles an error of the local disk. The copy's condition is lowered to `at_best`, unless it is already worse.
+  // Handles an error of the local disk. The copy's condition (how reliably it matches its position) is lowered to
+  // `at_best`, unless the condition is already worse.
   void note_failure(Error error, Condition at_best, std::span<const Item> items);
 
   LocalCopy& copy_;
@@ -147,7 +153,7 @@ class Sequencer final : public UpdateSink {
   ChangedInodes changed_inodes_ GUARDED_BY(mutex_);
   // The number of checkpoints that are still needed to empty the dirty-region logs.
   unsigned checkpoints_due_ GUARDED_BY(mutex_) = 0;
-  // The times of the last change and of the last checkpoint.
+  // The times of the last change and of the last checkpoint, as values of boottime_ms().
   int64_t changed_ms_ GUARDED_BY(mutex_) = 0, checkpointed_ms_ GUARDED_BY(mutex_) = 0;
   uint64_t dirty_bytes_ GUARDED_BY(mutex_) = 0;  // The bytes written since checkpoints_due_ was last 0.
 };

@@ -17,9 +17,10 @@ namespace voldfs::replica {
 // bytes to a window. The window shrinks when confirmations take longer than the path requires, and grows otherwise, as
 // in LEDBAT (RFC 6817). A writer that has the stream to itself is not throttled.
 //
-// The CommitTracker owns one gate for each term. A writer calls await_turn() before it takes any lock, the Sequencer
-// calls appended() once the record is in the stream, and the CommitTracker calls confirmed(). The gate only adds
-// delays, so correctness does not depend on it. Any thread may call any method.
+// The CommitTracker owns one gate for each term (the period from a primary's election until it loses the role). A
+// writer calls await_turn() before it takes any lock, the Sequencer calls appended() once the record is in the stream,
+// and the CommitTracker calls confirmed(). The gate only adds delays, so correctness does not depend on it. Any thread
+// may call any method.
 class StreamGate {
  public:
   // `now_us` is a monotonic clock in microseconds, which tests replace.
@@ -62,8 +63,8 @@ class StreamGate {
     return !is_over_ && now_us < limits_until_us_ && now_us >= open_until_us_;
   }
 
-  // Returns true if demand_ has lasted for kGateSlowAfterUs at less than kGateBytesPerUsMin. Once the period has lasted
-  // that long, a new one starts.
+  // If demand_ has lasted for kGateSlowAfterUs, starts a new period, and returns whether the rate of the old one was
+  // below kGateBytesPerUsMin. Otherwise returns false.
   bool has_proved_slow(int64_t now_us) REQUIRES(mutex_);
 
   // Adjusts the window after a record with `bytes` of data has taken `delay_us` to be confirmed.

@@ -42,7 +42,7 @@ class UpdateApplier {
 
   // Applies one encoded update, which need not be aligned. `ctimes` are the primary's ctimes of the affected inodes.
   // Returns nullopt on success. If it returns a Conflict, nothing has changed. After an error, the update may be partly
-  // applied, and its items have to be healed. These errors have a special meaning:
+  // applied, and what it affects has to be healed (copied from the primary). These errors have a special meaning:
   //
   //   EBADMSG          The update is malformed.
   //   ESTALE, ENOENT   An inode or a name that the update changes is missing from this copy.

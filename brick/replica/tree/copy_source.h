@@ -33,7 +33,8 @@ struct CopySource {
 };
 static_assert(sizeof(CopySource) == 40);
 
-// The result of comparing a source range on all replicas that are in sync. Except with kShared, the data is sent.
+// The result of comparing a source range on the primary and on the secondaries that replies wait for. Unless the result
+// is kShared, the primary sends the data.
 enum class SourceState : uint8_t {
   kShared,        // Each replica can copy from its own disk.
   kUnknown,       // The replicas could not be compared.

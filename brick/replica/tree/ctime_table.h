@@ -22,8 +22,9 @@ class KeyMap;
 //     note also contains the primary's ctime, which this replica reports if it becomes primary.
 //
 // The Tree owns the table. Code that changes an inode holds a Change while it does so, and code that is about to use an
-// inode asks for its unverified_level(). The notes are stored by inode key in a KeyTable, with a cache in front. If a
-// note cannot be read, or cannot be written because the disk is full, its inode counts as modified out of band.
+// inode asks for its unverified_level(). The notes are stored by inode key (the id of an inode on all replicas) in a
+// KeyTable, with a cache in front. If a note cannot be read, or cannot be written because the disk is full, its inode
+// counts as modified out of band.
 //
 // Any thread may call any method. Inodes are passed as a descriptor `fd` together with their key.
 class CtimeTable {

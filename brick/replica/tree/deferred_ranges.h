@@ -15,12 +15,13 @@ namespace voldfs::replica {
 // Tracks, on the primary, the byte ranges in which a secondary may still differ after all replicas have lost power.
 //
 // Each replica may have kept different unsynced writes, and comparing them all would delay the start of the set. The
-// first heal may therefore defer the comparison of file data, and the healed secondary is then called provisional
-// (docs/design/heal.md, "After a blackout"). Either content is correct until a client has seen one of them. So before
-// the primary serves deferred bytes, it sends them to the secondaries (record_reconciliation()) and calls mark_done().
+// first heal (the repair of a secondary from the primary's files) may therefore defer the comparison of file data, and
+// the healed secondary is then called provisional (docs/design/heal.md, "After a blackout"). Either content is correct
+// until a client has seen one of them. So before the primary serves deferred bytes, it sends them to the secondaries
+// (record_reconciliation()) and calls mark_done().
 //
-// There is one object for each term of a primary. Any thread may call any method. All ranges are [begin, end), in
-// bytes.
+// There is one object for each term (the period from a primary's election until it loses the role). Any thread may call
+// any method. All ranges are [begin, end), in bytes.
 class DeferredRanges {
  public:
   using Files = std::map<InodeKey, RangeSet<uint64_t>>;
@@ -35,8 +36,8 @@ class DeferredRanges {
   bool has(const InodeKey& file) const { return first_within(file, 0, Item::kToEnd).has_value(); }
   // Returns the first deferred part of the given range, or nullopt if there is none.
   std::optional<std::pair<uint64_t, uint64_t>> first_within(const InodeKey& file, uint64_t begin, uint64_t end) const;
-  // Removes a range that is now durable on all replicas in sync. To limit memory, a call that would split a range is
-  // ignored once there are kDeferredPiecesMax ranges. Those bytes are then sent again at the next read.
+  // Removes a range that is now durable on all replicas that replies wait for. To limit memory, a call that would split
+  // a range is ignored once there are kDeferredPiecesMax ranges. Those bytes are then sent again at the next read.
   void mark_done(const InodeKey& file, uint64_t begin, uint64_t end);
 
  private:

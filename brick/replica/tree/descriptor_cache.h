@@ -8,8 +8,8 @@
 
 namespace voldfs::replica {
 
-// Keeps the most recently used inodes of a Tree open, so that a secondary does not have to open an inode by its key for
-// every update. UpdateApplier owns the cache. The class is not thread-safe.
+// Keeps the most recently used inodes of a Tree open, so that a secondary does not have to open an inode by its key
+// (its id on all replicas) for every update. UpdateApplier owns the cache. The class is not thread-safe.
 //
 // The cache owns the descriptors that it returns. A descriptor stays valid until its inode is dropped, replaced or
 // reopened for writing, or until kAppliedInodesOpenMax other inodes have been used.
@@ -17,8 +17,8 @@ class DescriptorCache {
  public:
   explicit DescriptorCache(const Tree& tree) : tree_(tree) {}
 
-  // Returns a descriptor of the inode, and opens the inode for reading if necessary. The errors are those of
-  // Tree::open_inode().
+  // Returns a descriptor of the inode, and opens the inode for reading if necessary. Fails like Tree::open_inode(), in
+  // particular with ESTALE if there is no such inode.
   Result<int> get(const InodeKey& key);
   // Returns a writable descriptor of a regular file, even if the file is immutable or append-only.
   Result<int> get_writable(const InodeKey& key);

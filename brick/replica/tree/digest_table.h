@@ -13,8 +13,8 @@ namespace voldfs::replica {
 // ctime. If the inode later has the same ctime but different digests, this copy has been corrupted. Any regular change
 // moves the ctime and so invalidates the digests, which means that updates never have to write to this table.
 //
-// A heal records which replica it has copied an inode from. Such a copy is not independent of its source, so the two
-// must not outvote a third replica.
+// A heal (the repair of one replica from another) records which replica it has copied an inode from. Such a copy is not
+// independent of its source, so the two must not outvote a third replica.
 //
 // The Tree owns the table, and any thread may call any method. If the disk is full, a note is silently not stored.
 class DigestTable {
@@ -25,8 +25,8 @@ class DigestTable {
     uint64_t ctime_ns = 0;
     // The digests of the attributes and of the content, on which all copies agreed.
     uint64_t attributes = 0, content = 0;
-    // The origin_of() the replica from which a heal has copied the inode. It is 0 if no heal has changed the inode
-    // since all copies last matched.
+    // The result of origin_of() for the replica from which a heal has copied the inode. It is 0 if no heal has changed
+    // the inode since all copies last matched.
     uint64_t origin = 0;
 
     // Returns whether the digests are valid for an inode with this ctime.
@@ -36,7 +36,8 @@ class DigestTable {
   // The `origin` of an inode that has been healed from more than one replica.
   static constexpr uint64_t kSeveralOrigins = 2;
   static uint64_t in_ns(const Timestamp& time);
-  // Returns a hash of a replica's id. It is always odd, so it differs from 0 and from kSeveralOrigins.
+  // Returns a hash of a replica's voter id (its id in elections). The hash is always odd, so it differs from 0 and from
+  // kSeveralOrigins.
   static uint64_t origin_of(const Id& voter);
 
   // `folder` is `.voldfs/replica/inodes`.

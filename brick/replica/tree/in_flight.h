@@ -11,12 +11,13 @@
 namespace voldfs::replica {
 
 // Tracks the inodes that this replica is changing at the moment, and the last position in the primary's stream of
-// updates that its files matched exactly.
+// updates at which this replica's files were exactly equal to the primary's.
 //
 // A replica records an inode's ctime after each change, and treats any other ctime as the work of another program (see
 // CtimeTable). Between the system call and that record, the ctime is wrong for a harmless reason, and this class tells
 // the two cases apart. Its state is also stored in the memory-mapped file `in-flight`, so that the next process can do
-// the same after a kill. No change waits for it to be synced, so it cannot be relied on after a power loss.
+// the same after a kill. No change waits for that file to be synced, so the file cannot be relied on after a power
+// loss.
 //
 // The Tree owns the object. At startup, the Journal calls open(), recovers the leftover inodes, and calls clear().
 // After that, CtimeTable::Change calls add() and remove() around each change. Any thread may call any method.

@@ -14,7 +14,7 @@ using store::InodeKey;
 // range of a file. An item says where something may have changed, but not what the new content is.
 //
 // Each update from the primary comes with its items, and every replica writes them to its logs. When a replica returns
-// after an outage, a heal compares and copies only the logged items, and does not have to scan the whole brick.
+// after an outage, a heal compares and copies only the logged items, and does not have to scan all files.
 struct Item {
   enum class Kind : uint8_t {
     kEntry = 1,       // The inode that `name` refers to in the directory, and the directory's attributes.

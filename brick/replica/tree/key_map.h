@@ -32,7 +32,7 @@ struct KernelHandle {
 // The attribute also has a checksum of the key, the inode's handle and a random salt that belongs to the index. It is
 // therefore invalid on a copy of the file, as made by `cp -a`, and after create() has started a new index.
 //
-// The Tree owns the KeyMap, and tree.h documents the methods that have the same names there. Any thread may call any
+// The Tree owns the KeyMap, and tree.h has more details on the methods of the same names. Any thread may call any
 // method.
 class KeyMap {
  public:
@@ -42,14 +42,20 @@ class KeyMap {
   // `root` is the brick's directory, and must outlive the KeyMap.
   static Result<std::unique_ptr<KeyMap>> open(int root, int folder);
 
+  // Opens the inode with `flags`. Fails with ESTALE if there is no such inode. `type` is the expected S_IFMT bits, or
+  // 0.
   Result<unique_fd> open_inode(const InodeKey& key, int flags, mode_t type);
+  // Returns true if the index has a record for the key that leads to no inode.
   Result<bool> is_lost(const InodeKey& key);
   Result<bool> is_indexed(const InodeKey& key);
+  // Returns the inode's key, and restores its index record if that is missing. Fails with ENODATA if there is no key.
   Result<InodeKey> key_at(int at, const char* name);
   // Returns the inode's key. If the inode has none, it gets the result of `make_key`. That function runs under the lock
   // of the inode's slot, so two threads cannot assign different keys to one inode.
   Result<InodeKey> ensure_key(int fd, const std::function<Result<InodeKey>()>& make_key);
+  // Assigns `key` to the inode. If another inode had the key, that inode loses it.
   Result<void> enroll(int fd, const InodeKey& key);
+  // Erases the key's record in the index.
   Result<void> forget(const InodeKey& key);
   KeyTable& index() { return index_; }
 

@@ -18,12 +18,12 @@ namespace voldfs::replica {
 // A callback for a walk over keys. It returns true to continue, and false or an error to stop.
 using KeyVisitor = std::function<Result<bool>(const InodeKey&)>;
 
-// A persistent map from inode keys to records of 32 bytes. A replica has three of them: the inode index (KeyMap), the
-// CtimeTable and the DigestTable.
+// A persistent map from inode keys (the ids of inodes on all replicas) to records of 32 bytes. A replica has three of
+// them: the inode index (KeyMap), the CtimeTable and the DigestTable.
 //
-// A key consists of the term of the primary that assigned it and a serial number that counts from 1. Keys are therefore
-// dense, and the map needs no search structure. Each term has a sparse file (a "table"), in which a record is at 32
-// times its serial number. A lookup is a single pread().
+// A key consists of the term (election number) of the primary that assigned it and a serial number that counts from 1.
+// Keys are therefore dense, and the map needs no search structure. Each term has a sparse file (a "table"), in which a
+// record is at 32 times its serial number. A lookup is a single pread().
 //
 // This class never syncs the files, so a record may be missing or outdated after a power loss. Any thread may call any
 // method.

@@ -16,7 +16,7 @@ inline constexpr size_t kKeyCacheSlots = 4096;
 // The number of inodes that a DescriptorCache keeps open. It closes the least recently used one first.
 inline constexpr size_t kAppliedInodesOpenMax = 64;
 // The number of inodes that InFlight stores in its file. After a kill, any further inode that was being changed counts
-// as modified out of band.
+// as modified out of band (by another program).
 inline constexpr size_t kInFlightStoredMax = 255;
 // The number of file locks on a primary. Files whose keys hash to the same stripe share a lock.
 inline constexpr size_t kFileLockStripes = 1024;
@@ -36,8 +36,8 @@ inline constexpr size_t kComparedCopyMin = size_t{128} << 10, kComparedCopyMax =
 inline constexpr size_t kPrefetchedPagesMax = 127;
 inline constexpr uint64_t kPrefetchedPageBytes = 4096;
 
-// When a client reads deferred bytes (see DeferredRanges), the primary sends whole blocks of this size, so that the
-// remaining ranges do not become fragmented.
+// When a client reads bytes that may still differ between the replicas after a power loss (see DeferredRanges), the
+// primary sends whole blocks of this size, so that the remaining ranges do not become fragmented.
 inline constexpr uint64_t kReconciledBlockBytes = uint64_t{64} << 10;
 // DeferredRanges stops splitting ranges when it has this many.
 inline constexpr size_t kDeferredPiecesMax = 262'144;

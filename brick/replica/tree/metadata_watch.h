@@ -10,11 +10,12 @@
 namespace voldfs::replica {
 
 // Detects that another program has removed or replaced the metadata files of a running replica: its lock file, its
-// journal or its inode index. Such a replica is called "erased", and counts as a failed disk until it restarts.
+// journal or its inode index (the table through which it finds inodes by their replicated ids). Such a replica is
+// called "erased", and counts as a failed disk until it restarts.
 //
 // The replica would not notice the loss otherwise, because its open descriptors continue to work. That is dangerous: a
-// missing part of the index looks as if clients had removed those inodes, and a heal would then remove them from the
-// other replicas too.
+// missing part of the index looks as if clients had removed those inodes, and a heal (which makes other replicas equal
+// to this one) would then remove those inodes from the other replicas too.
 //
 // The Tree owns the watch, which has no thread of its own. The replica calls check_erased() when it checks its disk,
 // and before risky steps such as a heal. Any thread may call any method.

@@ -16,9 +16,10 @@ class Tree;
 // directory entries, and the pages that will be partly overwritten.
 //
 // All replies of a replica set wait for a change in progress, and a secondary applies changes one at a time, so a
-// change that has to read the disk stalls every client. On disks with seek latency, the primary therefore announces the
-// items of a change first, and all replicas prefetch them while only that one request waits
-// (docs/design/replication.md, "Prefetching"). The primary calls read(), and a secondary calls start().
+// change that has to read the disk stalls every client. On disks with seek latency, the primary therefore first
+// announces the items of a change (the entries, attributes and ranges that it affects), and all replicas prefetch them
+// while only that one request waits (docs/design/replication.md, "Prefetching"). The primary calls read(), and a
+// secondary calls start().
 //
 // Errors are ignored, because the change will get them itself. Any thread that runs as root may call any method.
 class Prefetcher {

@@ -16,8 +16,9 @@ namespace voldfs::replica {
 // system call provides one, and otherwise an empty unique_fd.
 using MakeEntry = std::function<Result<unique_fd>(int dir, const char* name)>;
 
-// Creates an inode by calling `make`, assigns its key, and returns a descriptor of it. For a symbolic link, `target`
-// must be the link's target. If the key cannot be stored, the entry is removed again and the call fails.
+// Creates an inode by calling `make`, assigns its key (its id on all replicas), and returns a descriptor of it. For a
+// symbolic link, `target` must be the link's target. If the key cannot be stored, the entry is removed again and the
+// call fails.
 Result<unique_fd> record_create(Recorder& recorder, int dir, const char* path, const MakeEntry& make,
                                 std::string_view target = {});
 // Links the inode `fd` as `path`. A file that was created with O_TMPFILE must still be empty, because the secondaries

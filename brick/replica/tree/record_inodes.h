@@ -22,8 +22,8 @@ Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::
 // file.
 Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byte> data, off_t offset, bool appends);
 // Copies `buffer.size()` bytes through `buffer`, and sends the secondaries only the location and digest of the source.
-// Returns the number of bytes copied. A result of 0 means that this is not possible and that nothing has changed. The
-// caller must then read and write the bytes instead.
+// Returns the number of bytes copied. A result of 0 means that the replicas cannot copy the range on their own disks,
+// and that nothing has changed. The caller must then read and write the bytes instead.
 // REQUIRES: buffer.size() <= kUpdateDataMax, and the ranges do not overlap.
 Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t from_offset, int to, uint64_t to_offset,
                            std::span<std::byte> buffer);
@@ -31,8 +31,9 @@ Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t 
 Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size);
 
 // Makes all replicas agree on the bytes [begin, end) after a total power loss, before a client sees them. It widens the
-// range to multiples of kReconciledBlockBytes, sends the deferred parts (see DeferredRanges) to the secondaries as if a
-// client had written them, and waits until the secondaries have synced them. The primary's file does not change.
+// range to multiples of kReconciledBlockBytes, sends the parts that may still differ (see DeferredRanges) to the
+// secondaries as if a client had written them, and waits until the secondaries have synced them. The primary's file
+// does not change.
 // REQUIRES: recorder.deferred is not null.
 Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& file, uint64_t begin, uint64_t end);
 

@@ -56,11 +56,13 @@ struct Recorder {
   // Returns the key of `path` in `at` (or of `at` if the path is empty), and assigns one if necessary. Fails with EIO
   // if this copy of the inode is withheld, which means that it is marked as damaged and must not be served.
   Result<InodeKey> ensure_key(int at, const char* path = "");
-  // Has the replicas compare their copies if the inode's unverified level is above `tolerated`. Fails with EIO if this
-  // copy must not be used. It may block, and must not be called inside a change.
+  // Has the replicas compare their copies if the inode's unverified level (how much must be compared after another
+  // program has modified the inode) is above `tolerated`. Fails with EIO if this copy must not be used. It may block,
+  // and must not be called inside a change.
   Result<void> verify_before_use(const KeyedInode& inode, UnverifiedLevel tolerated = UnverifiedLevel::kData);
-  // Returns the ctime that clients should see for an inode whose ctime on this disk is `own`. See
-  // store::Disk::reported_ctime().
+  // Returns the ctime that clients should see for an inode whose ctime on this disk is `own`. If the inode has not
+  // changed since an earlier primary changed it, that is normally the earlier primary's ctime, so that a failover does
+  // not look like a change.
   Timestamp reported_ctime(int at, const char* path, const Timestamp& own);
 };
 
@@ -86,9 +88,9 @@ class RecordedChange {
   RecordedChange(const RecordedChange&) = delete;
   RecordedChange& operator=(const RecordedChange&) = delete;
 
-  // Verifies the inodes if they were modified out of band, and waits until the sink admits a change with `data_bytes`
-  // of data. It then locks `file` and `other`, unless their keys are empty, and takes the namespace lock if any item is
-  // not of kind kData. After an error, the caller must not change anything.
+  // Has the copies of the inodes compared if another program has modified them, and waits until the sink admits a
+  // change with `data_bytes` of data. It then locks `file` and `other`, unless their keys are empty, and takes the
+  // namespace lock if any item is not of kind kData. After an error, the caller must not change anything.
   Result<void> begin(const InodeKey& file, size_t data_bytes = 0, const InodeKey& other = {});
   // Like begin(), for a rename. It locks the moved and the replaced inode, and makes record() also send the ctime of
   // the moved one.
@@ -96,7 +98,7 @@ class RecordedChange {
 
   // Appends `update` to the stream, with a post-image (the present attributes) of each of the `inodes` that has a key.
   // If the first inode has no links, it exists only on the primary, and nothing is appended. If a later one has no
-  // links, the change has removed it, and its key is erased from the index.
+  // links, the change has removed it, and its key is erased from the Tree's index of inodes.
   Result<void> record(TreeUpdate update, std::initializer_list<KeyedInode> inodes);
   // Appends an update whose post-images the caller has already filled in.
   void append(const TreeUpdate& update, std::span<const InodeCtime> ctimes);

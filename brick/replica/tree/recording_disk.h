@@ -26,13 +26,16 @@ struct Recorder;
 // changes an inode that another program has modified directly in the brick, it has the DamageSink compare the copies. A
 // call therefore may block, and fails with EIO if this copy must not be used.
 //
-// The Primary creates one RecordingDisk for its term, and runs the brick server on it. Any thread may call any method.
-// Every descriptor must refer to a replicated inode of the Tree, and must have neither O_SYNC nor O_DIRECT. store::Disk
-// documents the overridden methods, and record_entries.h and record_inodes.h implement most of them.
+// The Primary creates one RecordingDisk for its term (the period from its election until it loses the role), and runs
+// the brick server on it. Any thread may call any method. Every descriptor must refer to a replicated inode of the
+// Tree, and must have neither O_SYNC nor O_DIRECT. store::Disk documents the overridden methods, and record_entries.h
+// and record_inodes.h implement most of them.
 class RecordingDisk final : public store::Disk {
  public:
   // `tree`, `sink`, `damage` and `deferred` must outlive this object. The last two arguments matter only after all
-  // replicas have lost power. A change that needs a new inode key fails unless Tree::begin_term() has been called.
+  // replicas have lost power: `deferred` has the ranges that may still differ between the replicas, and `name_suspects`
+  // has the files that may have lost a name. A change that needs a new inode key (the id of an inode on all replicas)
+  // fails unless Tree::begin_term() has been called.
   RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage = DamageSink::none(),
                 DeferredRanges* deferred = nullptr,
                 std::unique_ptr<NameSuspects> name_suspects = std::make_unique<NameSuspects>());
@@ -82,7 +85,7 @@ class RecordingDisk final : public store::Disk {
   // this copy's mtime at the comparison. If a client has changed it since, all replicas get the present mtime instead.
   Result<void> restore_mtime(const InodeKey& dir, const Timestamp& seen, const Timestamp& wanted);
   // Makes the secondaries record the present time as the inode's ctime, without sending anything from this replica's
-  // copy. A primary with a wrong copy calls it before it hands over its role, so that mounts and backup programs read
+  // copy. A primary with a wrong copy calls it before it hands over its role, so that clients and backup programs read
   // the file again.
   void update_ctime_at_secondaries(const InodeKey& inode);
   // Advances the ctime of a regular file on all replicas, for the same purpose.

@@ -34,6 +34,7 @@ class SecondaryReserve {
   Result<void> run_with_loan(Purpose purpose, const Change& change);
 
   store::Reserve reserve_;
+  // The boottime_ms() before which refill() does nothing.
   int64_t next_refill_ms_ = 0;
 };
 

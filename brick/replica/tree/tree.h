@@ -114,7 +114,8 @@ class Tree {
   // Distinguishes the two causes of ESTALE. Returns false if the inode exists, if an update has removed it, or if this
   // replica never had it. Returns true if the inode is lost, which means that the index has a record that leads to no
   // inode. In that case the disk cannot read the inode, fsck or a person has removed it, or a crash has interrupted its
-  // removal. A lost inode proves damage only if a name still leads to it, here or on a replica that is up to date.
+  // removal. A lost inode proves damage only if a name still leads to it, here or on a replica that has missed no
+  // changes.
   Result<bool> is_lost(const InodeKey& key) const;
   // Like is_lost(), but also returns true for an indexed inode that has no links left and exists only because it is
   // open. That includes a file that was created with O_TMPFILE. An inode that this replica is changing does not count.
@@ -151,8 +152,8 @@ class Tree {
   InodeKey next_key() const;
   // Consumes and returns the next key. Fails with ENODATA if begin_term() has not been called.
   Result<InodeKey> take_key();
-  // Like key_of() and key_at(), but an inode without a key gets the next one. They fail with ENODATA if a key is needed
-  // and begin_term() has not been called.
+  // These two return the key like key_of() and key_at(), but an inode without a key gets the next one. They fail with
+  // ENODATA if a key is needed and begin_term() has not been called.
   Result<InodeKey> ensure_key(int fd);
   Result<InodeKey> ensure_key_at(int dir, const char* name);
 

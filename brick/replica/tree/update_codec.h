@@ -24,9 +24,10 @@ static_assert(sizeof(PostImage) == 80);
 // An update, which describes one change that the primary has made to its disk. RecordingDisk encodes it, and the
 // UpdateApplier of each secondary decodes and repeats it.
 //
-// An update names a system call and its arguments, with inode keys in place of descriptors. It also contains the
-// post-images of the affected inodes. From them, a secondary sets what depends on the primary's clock and caller, such
-// as the mtime and the owner, and checks that its own outcome is the same.
+// An update names a system call and its arguments, with inode keys (the ids of inodes on all replicas) in place of
+// descriptors. It also contains the post-images of the affected inodes, which are their attributes after the change.
+// From them, a secondary sets what depends on the primary's clock and caller, such as the mtime and the owner, and
+// checks that its own outcome is the same.
 //
 // docs/reference/replica-updates.md has the encoding, and says which fields each operation uses.
 struct TreeUpdate {

@@ -29,8 +29,9 @@ class UpdateNotes {
   // Registers the key of an inode that the update will create.
   void begin_new(const InodeKey& key);
 
-  // Marks `to` as entirely unverified (UnverifiedLevel::kAll) if `from` had that level before the update. Call it when
-  // the update has created or moved something from the directory `from`, whose content cannot be trusted.
+  // Marks `to` as entirely unverified (UnverifiedLevel::kAll) if `from` had that level before the update. Such an inode
+  // is compared with its other copies before it is used. Call it when the update has created `to` in the directory
+  // `from` or has moved it out of `from`, because the content of an unverified directory cannot be trusted.
   Result<void> propagate_unverified_level(const InodeKey& from, const InodeKey& to);
   // Writes the notes of all registered inodes. `ctimes` are the primary's ctimes, which are stored with them.
   Result<void> finish(std::span<const InodeCtime> ctimes);

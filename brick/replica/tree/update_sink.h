@@ -36,9 +36,10 @@ class UpdateSink {
 
   virtual ~UpdateSink() = default;
 
-  // Starts a change. It waits until the dirty-region logs cover `items`, so that a heal finds the change after a crash,
-  // and until the stream has backlog space for `data_bytes`. After an error, the caller must not change anything.
-  // Without items, the call cannot fail, and waits only for a checkpoint or for the last round of a heal.
+  // Starts a change. It waits until `items` are in the dirty-region logs (each replica's durable list of what may
+  // differ), so that a heal (the repair of a replica) finds the change after a crash, and until the stream has backlog
+  // space for `data_bytes`. After an error, the caller must not change anything. Without items, the call cannot fail,
+  // and waits only while all changes are paused, at the start of a checkpoint or at the end of a heal.
   virtual Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) = 0;
   // Adds an update to the stream, and so assigns its position. The encoded update is `head` followed by `data`.
   // `ctimes` contains every linked inode whose ctime the update may have moved. It does not wait for the secondaries.
@@ -48,10 +49,11 @@ class UpdateSink {
   // Throttles a copy between files, so that it does not delay other requests. Call it outside of any change, before
   // copying `bytes`. Returns how many of them may be copied now.
   virtual size_t await_turn_to_copy(size_t bytes) { return bytes; }
-  // Returns whether a kCopy update may be sent, which requires that every replica that may receive it is in sync and
-  // supports kCopy. Call it inside the change, because no heal can finish and add a receiver during a change.
+  // Returns whether a kCopy update may be sent, which requires that every possible receiver supports kCopy and is in
+  // sync (one of the replicas that replies wait for). Call it inside the change, because no heal can finish and add a
+  // receiver during a change.
   virtual bool takes_copies() const { return false; }
-  // Has all replicas in sync read the source range of a copy in parallel, and compares their digests. This replica uses
+  // Has all in-sync replicas read the source range of a copy in parallel, and compares their digests. This replica uses
   // `read`. Call it outside of any change.
   virtual Result<SourceState> read_everywhere(const FileRange& /*range*/, const RangeReader& /*read*/) {
     return SourceState::kUnknown;

@@ -10,9 +10,10 @@
 namespace voldfs::replica::views {
 
 // The Paxos acceptor of one replica. It promises terms to candidates, accepts views from primaries, and grants leases.
-// (A term is the period of one primary, and a view names that primary and the replicas that are in sync.) After a
-// promise or a grant, the acceptor is bound: for one election timeout it promises no further term. This is what keeps a
-// new primary from being elected while the old one still holds its lease.
+// (A term is the period of one primary, and a view names that primary and the in-sync replicas, for which the primary
+// waits before each reply. A lease is a promise to elect no other primary for a short time.) After a promise or a
+// grant, the acceptor is bound: for one election timeout it promises no further term. This is what keeps a new primary
+// from being elected while the old one still holds its lease.
 //
 // The acceptor never waits for the disk. It decides by record(), which changes at once, but other replicas are only
 // told of stored(), which is what the view file contains. While is_dirty() is true, the owner writes record() to the
@@ -63,7 +64,7 @@ class Acceptor {
   bool is_bound(int64_t now_ms) const { return now_ms < bound_until_ms_; }
 
   // Unbinds the acceptor, because the owner of the promised term has given that term up. `successor` is the replica
-  // that the owner wants to be elected, or none. successor() returns it for one election timeout.
+  // that the owner wants to be elected, or the null id. successor() returns that id for one election timeout.
   void release(const Id& successor, int64_t now_ms);
   Id successor(int64_t now_ms) const { return now_ms < successor_until_ms_ ? successor_ : Id{}; }
 
@@ -74,7 +75,7 @@ class Acceptor {
   Timing timing_;
   VoteRecord record_;
   VoteRecord stored_;
-  std::optional<int64_t> dirty_since_ms_;  // Set while record_ waits to be stored.
+  std::optional<int64_t> dirty_since_ms_;  // The time since which record_ has been waiting to be stored.
   bool has_failed_ = false;
   int64_t bound_until_ms_ = 0;
   int64_t lease_end_ms_ = 0;

@@ -11,31 +11,35 @@
 #include "brick/replica/view/view.h"
 
 // The two phases in which a replica gets elected as the primary of its set: PreVote and Candidate. ViewMachine creates
-// them in this order, and passes them the other replicas' latest replies to its heartbeats. Neither class does I/O or
-// is thread-safe.
+// them in this order, and passes them the other replicas' latest replies to its heartbeats. Each election starts a new
+// term. A view names the primary, the voters, and the in-sync replicas, for which the primary waits before each reply.
+// Neither class does I/O or is thread-safe.
 namespace voldfs::replica::views {
 
-// The properties by which possible candidates are compared.
+// The properties by which possible candidates are compared. A replica that has kept its page cache beats one that has
+// lost it. Next, the successor that a resigning primary has named wins, then the greater `tree`, and then the lower
+// rank.
 struct Contender {
   Id id;
   TreeState tree;
-  uint8_t rank = 0;  // The replica's place in the volume map. The lower rank wins a tie.
+  uint8_t rank = 0;  // The replica's place in the volume map (the volume's configuration).
 };
 
-// Decides whether an eligible replica that has no primary should become a candidate ("stand" for election). Starting a
-// new term would depose a working primary, so the replica first checks that it could win, as in Raft's pre-vote. A
-// replica that is cut off, or is only the second-best choice, therefore disturbs nobody. Only replies to requests that
-// were sent after the object's creation count.
+// Decides whether an eligible replica that knows of no primary should become a candidate ("stand" for election). Above
+// all, an eligible replica must be on the in-sync list and have a usable copy of the files. Starting a new term would
+// depose a working primary, so the replica first checks that it could win, as in Raft's pre-vote. A replica that is cut
+// off, or is only the second-best choice, therefore disturbs nobody. Only replies to requests that were sent after the
+// object's creation count.
 class PreVote {
  public:
   PreVote(Timing timing, int64_t now_ms) : timing_(timing), started_ms_(now_ms) {}
 
   // Returns true if an election quorum would vote for `self`, and no better replica is eligible. `view` is the newest
-  // view that is known, and `successor` is the replica that a resigning primary has named, or none.
+  // view that is known, and `successor` is the replica that a resigning primary has named, or the null id.
   //
-  // Call it repeatedly. Unless `self` is the successor, it waits one heartbeat interval for replicas in sync that have
-  // not replied. If `self` has lost its page cache, it always waits Timing::lost_cache_wait_ms() for them, and never
-  // stands against a replica in sync that has kept its cache.
+  // Call it repeatedly. Unless `self` is the successor, it waits one heartbeat interval for in-sync replicas that have
+  // not replied. If `self` has lost its page cache (and with it any unsynced changes), it always waits
+  // Timing::lost_cache_wait_ms() for them, and never stands against an in-sync replica that has kept its cache.
   bool should_stand(const Contender& self, const View& view, const Id& successor, const Replies& replies,
                     int64_t now_ms);
 
@@ -49,7 +53,8 @@ class PreVote {
 
 // One attempt to win `term` and to continue from the view `base`; this is the first phase of Paxos. The owner calls
 // count() after every event until the outcome is no longer kOpen. After a win it proposes first_view(), and after a
-// loss it starts over with a PreVote. `condition` is the state of the replica's files at the start of the attempt.
+// loss it starts over with a PreVote. `condition` says how reliable the replica's files are at the start of the attempt
+// (position.h lists the values).
 class Candidate {
  public:
   enum class Outcome : uint8_t { kOpen, kWon, kLost };
@@ -67,7 +72,8 @@ class Candidate {
   Outcome count(const Replies& replies, Condition condition) const;
 
   // Returns base() as a view of the new term, with this replica as the primary. If the replica has lost its page cache,
-  // acknowledged changes may be missing. The view then gets `new_boot` as its boot id, and requires a scrub.
+  // acknowledged changes may be missing. The view then gets `new_boot` as its boot id, which tells clients about the
+  // loss, and requires a scrub (an online fsck).
   View first_view(const Id& new_boot) const;
 
  private:

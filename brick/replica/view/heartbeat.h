@@ -9,7 +9,8 @@
 #include "brick/replica/view/view.h"
 
 // The state that the replicas of a set store and exchange in order to elect their primary (docs/design/views.md). A
-// term is the period of one primary, and a view (view.h) names that primary and the replicas that are in sync.
+// term is the period of one primary, and a view (view.h) names that primary and the in-sync replicas, for which the
+// primary waits before each reply. A lease is a voter's promise to elect no other primary for a short time.
 // view_codec.h encodes these structures.
 namespace voldfs::replica::views {
 
@@ -29,9 +30,10 @@ struct VoteRecord {
   friend bool operator==(const VoteRecord&, const VoteRecord&) = default;
 };
 
-// How far a replica's durable state has advanced: its promised term, its stored view and its last checkpoint. None of
-// these decreases in normal operation. The voters remember each other's watermarks, so a replica that finds itself
-// behind its own watermark knows that its disk was rolled back, for example to a snapshot of a virtual machine.
+// How far a replica's durable state has advanced: its promised term, its stored view and its last checkpoint (the
+// position up to which its files are synced). None of these decreases in normal operation. The voters remember each
+// other's watermarks, so a replica that finds itself behind its own watermark knows that its disk was rolled back, for
+// example to a snapshot of a virtual machine.
 struct Watermark {
   uint64_t promised = 0;
   ViewStamp view{};
@@ -64,13 +66,13 @@ struct Report {
   VoteRecord stored;  // What the sender has synced to its view file.
   Claim claim = Claim::kNone;
   bool wants_lease = false;  // True if the sender is the primary and asks for a lease.
-  // For now, the sender promises nothing to any replica but this one. It is none if the sender is free to vote.
+  // The only replica for which the sender would vote at present, or the null id if the sender is free to vote for any.
   Id bound_to;
   bool can_store = true;                       // False if it cannot write its view file, or abstains after a rollback.
   bool is_eligible = false;                    // True if it would become a candidate unless a better one exists.
   uint8_t rank = 0;                            // Its place in the volume map, which breaks ties.
   Condition condition = Condition::kUnusable;  // How reliable its copy of the files is.
-  Id successor;                                // The replica that a resigning primary has named, or none.
+  Id successor;                                // The replica that a resigning primary has named, or the null id.
 
   friend bool operator==(const Report&, const Report&) = default;
 };
@@ -79,7 +81,7 @@ struct Report {
 // whole state, so heartbeats may be lost, duplicated or reordered, and none is ever queued or retransmitted.
 struct Heartbeat {
   Report report;
-  Position position;  // How far the sender's copy of the files has come.
+  Position position;  // The last change that the sender's copy of the files contains.
   // When the request was sent, on the requester's clock. A reply repeats the value of the last request.
   int64_t asked_ms = 0;
   // The end of the lease that the sender grants to report.stored.promised_to, on that primary's clock. It is 0 if the

@@ -13,9 +13,9 @@ namespace voldfs::replica::views {
 // The end time of a lease that never expires.
 inline constexpr int64_t kForever = std::numeric_limits<int64_t>::max();
 
-// The protocol state of a replica that has won an election. It commits the views of its term (a view lists the replicas
-// that are in sync, and the voters), and computes its lease, during which no other primary can be elected. A view is
-// committed when a write quorum, which is at least half of the voters, has stored it.
+// The protocol state of a replica that has won an election. It commits the views of its term (a view lists the voters,
+// and the in-sync replicas for which each reply waits), and computes its lease, during which no other primary can be
+// elected. A view is committed when a write quorum, which is at least half of the voters, has stored it.
 //
 // ViewMachine creates a Leader with the first view of the term, sends newest() in its heartbeats, and calls count()
 // after every event. It destroys the object when the term ends. The class does no I/O and is not thread-safe.
@@ -24,7 +24,7 @@ inline constexpr int64_t kForever = std::numeric_limits<int64_t>::max();
 // the old and the new voters. Together, these rules ensure that the quorums of competing views always overlap.
 class Leader {
  public:
-  // `elected_as` is the condition of this replica's files at the time of the election.
+  // `elected_as` says how reliable this replica's files were at the time of the election.
   Leader(View first, Condition elected_as, int64_t now_ms)
       : newest_(std::move(first)), elected_as_(elected_as), elected_ms_(now_ms) {}
 
@@ -44,7 +44,7 @@ class Leader {
   int64_t lease_end_ms() const { return lease_end_ms_; }
 
   // Proposes the in_sync, voters, min_in_sync and owes_scrub of `next`. Returns false if a proposal is in progress,
-  // `next` does not have the stamp of newest(), or the resulting view would be malformed.
+  // `next` does not have the stamp (term and number) of newest(), or the resulting view would be malformed.
   bool propose(const View& next);
 
   // Commits newest() if enough voters have stored it, and extends the lease as far as a write quorum has granted it.

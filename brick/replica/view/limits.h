@@ -8,8 +8,8 @@
 // The limits and timeouts of the view protocol, by which the replicas of a set elect their primary.
 namespace voldfs::replica::views {
 
-// The maximum length of each list in a view. It is twice the number of replicas, because a replica that was initialized
-// again may be listed under both its old and its new voter id.
+// The maximum length of each list of replicas in a view (view.h). It is twice the number of replicas, because a replica
+// that was initialized again may be listed under both its old and its new voter id (its id in elections).
 inline constexpr size_t kMembersMax = 2 * kReplicasMax;
 
 // The block size of the view file and of the watermark file.

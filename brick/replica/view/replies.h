@@ -20,7 +20,7 @@ class Replies {
   };
 
   // Stores the reply of the voter `from`. It replaces that replica's previous reply, even if the replica has since been
-  // initialized again and so has a new voter id.
+  // initialized again and so has a new voter id (its id in elections).
   void put(const Id& from, const Heartbeat& reply) {
     for (Entry& entry : entries_) {
       if (!is_same_replica(entry.from, from)) continue;

@@ -34,13 +34,15 @@ struct View {
   uint64_t term = 0;    // Each term has at most one primary.
   uint64_t number = 0;  // Increases with every view, also across terms.
   Id primary;
-  // The replicas that every reply waits for, including the primary. Only they can be elected. They need not be voters.
+  // The in-sync list: the replicas that every reply waits for, including the primary. Being "in sync" means being on
+  // this list, and not merely having the same data. Only these replicas can be elected. They need not be voters.
   std::vector<Id> in_sync;
   std::vector<Id> voters;
   // The previous voters while the voters are being changed, and otherwise empty. A quorum is then needed in both lists.
   std::vector<Id> old_voters;
   uint32_t min_in_sync = 1;  // The primary sends no reply while fewer replicas are in sync.
-  // The set uses this id where a single brick uses its server's boot id. It changes when unsynced writes may be lost.
+  // The set uses this id where a brick without replicas uses its server's boot id. The id changes when unsynced writes
+  // may have been lost, which tells clients about the loss.
   Id boot;
   bool owes_scrub = false;  // True if names may have been lost, so that the set needs a scrub (an online fsck).
   Id founder;               // The first primary of this generation. It distinguishes two forced promotions.
@@ -55,8 +57,8 @@ struct View {
   friend bool operator==(const View&, const View&) = default;
 };
 
-// Returns true if the primary is in sync, there is a voter, min_in_sync is at least 1, and no list is too long or
-// contains a zero or duplicate id.
+// Returns true if the primary is on the in-sync list, there is a voter, min_in_sync is at least 1, and no list is too
+// long or contains a zero or duplicate id.
 bool is_well_formed(const View& view);
 
 // Formats the view for logs, with abbreviated ids.

@@ -10,9 +10,9 @@
 
 namespace voldfs::replica::views {
 
-// The file `.voldfs/replica/view`, which stores a replica's votes: the term that it has promised and the newest view
-// that it has accepted. A replica that forgot these could help to elect two primaries, so it does not start without the
-// file.
+// The file `.voldfs/replica/view`, which stores a replica's votes: the term (election number) that the replica has
+// promised, and the newest view (configuration of the replica set) that it has accepted. A replica that forgot these
+// could help to elect two primaries, so it does not start without the file.
 //
 // The file has two checksummed blocks that are overwritten alternately, and the valid block with the higher sequence
 // number counts. A torn write therefore leaves the previous record intact. Writes never extend the file, so a replica

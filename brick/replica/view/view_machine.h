@@ -18,9 +18,9 @@ namespace voldfs::replica::views {
 VoteRecord founding_record(const Id& self, const Id& lineage, uint64_t term, const Id& boot);
 
 // One replica's state machine for the view protocol, by which a replica set elects its primary (docs/design/views.md).
-// A view names the primary, the replicas that are in sync, and the voters; a term is the period of one primary. The
-// machine always acts as an Acceptor. When the set has no primary, it may also pass through PreVote and Candidate to
-// become the Leader.
+// A view names the primary, the in-sync replicas (for which the primary waits before each reply), and the voters; a
+// term is the period of one primary. The machine always acts as an Acceptor. When the set has no primary, it may also
+// pass through PreVote and Candidate to become the Leader.
 //
 // The class has no I/O, threads or clock, and is not thread-safe. This lets a simulation test the same code that Voter
 // runs in production. The driver passes in the time in milliseconds, and must:
@@ -31,8 +31,8 @@ VoteRecord founding_record(const Id& self, const Id& lineage, uint64_t term, con
 //   - whenever revision() has changed, send every replica a request, and answer its last request again.
 class ViewMachine {
  public:
-  // `stored` is the content of the view file. `random` must be new at every start, because boot ids are derived from
-  // it.
+  // `stored` is the content of the view file. `random` must be new at every start, because boot ids (View::boot) are
+  // derived from it.
   ViewMachine(const Id& self, Timing timing, const VoteRecord& stored, const Id& random, int64_t now_ms);
 
   // These events deliver a heartbeat from the voter `from`.
@@ -49,12 +49,17 @@ class ViewMachine {
   // all other voters respond.
   std::optional<Watermark> on_watermark(Watermark mark, const Position& position, int64_t now_ms);
 
-  // Sets this replica's place in the volume map, which breaks ties between candidates.
+  // Sets this replica's place in the volume map (the volume's configuration), which breaks ties between candidates.
   void set_rank(uint8_t rank) { self_.rank = rank; }
 
-  // These three methods behave like those of Voter, except that force_promote() does not wait for the disk.
+  // Starts to commit `next` as the following view. Returns false if this replica is not the primary, `next` is
+  // malformed or based on an outdated view, or another proposal is in progress.
   bool propose(const View& next) { return leader_ && leader_->propose(next); }
+  // Gives up this primary's term, and asks the voters to prefer `successor`, which may be the null id. Does nothing
+  // unless this replica is the primary.
   void resign(const Id& successor, int64_t now_ms);
+  // Makes this replica the primary and only voter of a new generation, without an election and without waiting for the
+  // disk. Fails if the replica has no usable copy of the files.
   Explained<void> force_promote(int64_t now_ms);
 
   // Evaluates the timeouts and the replies, and starts, wins or ends a candidacy or term accordingly. `tree` is the
@@ -107,6 +112,7 @@ class ViewMachine {
   Contender self_;
   Timing timing_;
   Id random_;
+  // The time at which this object was created.
   int64_t started_ms_;
 
   Acceptor acceptor_;

@@ -27,7 +27,7 @@ namespace voldfs::replica::views {
 class VoteLinks {
  public:
   // The callbacks that produce and consume the messages. They run concurrently on the links' threads, without this
-  // class's lock. Replicas are identified by their voter ids.
+  // class's lock. Replicas are identified by their voter ids (their ids in elections).
   struct Handlers {
     // Returns the heartbeat to send. `asked_ms` is the current time for a request, and the request's time for a reply.
     std::function<Heartbeat(int64_t asked_ms)> heartbeat;
@@ -35,7 +35,8 @@ class VoteLinks {
     // These callbacks produce and receive the watermarks, which detect a rollback of a replica's disk.
     std::function<Watermarks(const Id& to)> watermarks;
     std::function<void(const Id& from, const Watermarks&)> on_watermarks;
-    // These optional callbacks produce and receive a report about the mounts that are searching for the primary.
+    // These optional callbacks produce and receive a report about the mounts (clients) that are searching for the
+    // primary.
     std::function<std::vector<std::byte>()> searches;
     std::function<void(const Id& from, std::span<const std::byte>)> on_searches;
   };
@@ -58,7 +59,7 @@ class VoteLinks {
  private:
   // The state of one incoming link, or of the successive outgoing links to one peer.
   struct Channel {
-    Id dialed;  // The peer to connect to, or none for an incoming link.
+    Id dialed;  // The peer to connect to, or the null id for an incoming link.
     Link* link GUARDED_BY(&VoteLinks::mutex_) = nullptr;
     bool is_due GUARDED_BY(&VoteLinks::mutex_) = false;  // True if a heartbeat should be sent.
     bool is_closed GUARDED_BY(&VoteLinks::mutex_) = false;
@@ -72,6 +73,7 @@ class VoteLinks {
   // Sends the report of Handlers::searches if `due_ms` has passed, and advances `due_ms`. Returns false if the link
   // fails.
   bool send_searches(Link& link, int64_t& due_ms) const;
+  // Returns whether a heartbeat is due on the channel, and clears that flag.
   bool take_due(Channel& channel);
   void close(Channel& channel) REQUIRES(mutex_);
 

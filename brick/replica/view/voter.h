@@ -18,10 +18,10 @@
 // coordinator. This header is its entry point. docs/design/views.md has the design, and docs/reference/replica-views.md
 // has the byte formats.
 //
-// A view names the primary, the replicas that are in sync, and the voters. The newest view is the value of a single
-// Paxos register, so there is no log. Each election starts a new term, which has at most one primary. Only a replica
-// that is in sync can be elected. The primary may answer clients only while it holds a lease, which is the voters'
-// promise not to elect anyone else for a short time.
+// A view names the primary, the voters, and the in-sync replicas, for which the primary waits before each reply. The
+// newest view is the value of a single Paxos register, so there is no log. Each election starts a new term, which has
+// at most one primary. Only an in-sync replica can be elected. The primary may answer clients only while it holds a
+// lease, which is the voters' promise not to elect anyone else for a short time.
 //
 // A failover takes these steps:
 //
@@ -43,7 +43,7 @@ namespace voldfs::replica {
 // The parameters of Voter::start(). No callback may block. Those with a `{}` initializer are optional.
 struct VoterOptions {
   int folder = -1;                      // The directory .voldfs/replica. The caller keeps it open.
-  Id self;                              // This replica's voter id.
+  Id self;                              // This replica's voter id, which is its id in elections.
   bool is_witness = false;              // True for an arbiter, which votes but stores no files.
   uint32_t election_timeout_ms = 2500;  // All times of the protocol derive from this one (see views::Timing).
   Dialer dial;
@@ -58,13 +58,13 @@ struct VoterOptions {
   std::function<Position()> durable_position{};
   // Returns the load of this replica's disk, which is sent with each heartbeat.
   std::function<DiskLoad()> disk_load{};
-  // These callbacks produce and receive a report about the mounts that are searching for the primary
+  // These callbacks produce and receive a report about the mounts (clients) that are searching for the primary
   // (role/mount_reach.h). The report travels with the heartbeats, but plays no part in the protocol.
   std::function<std::vector<std::byte>()> searches{};
   std::function<void(const Id& from, std::span<const std::byte>)> on_searches{};
 };
 
-// A snapshot of what a Voter knows.
+// A copy of what a Voter knows at one moment.
 struct VoterState {
   // The newest view in this replica's view file. It may not be committed yet. A replica that has none is called blank.
   std::optional<View> view;
@@ -73,8 +73,9 @@ struct VoterState {
   bool is_proposing = false;  // True while a view that follows `led` is not committed yet.
   // When this replica won its term, as a value of boottime_ms(). No earlier primary has held a lease since then.
   int64_t elected_ms = 0;
-  // The condition of this replica's files that the election assumed. If the condition has become worse, the term must
-  // not start, because the view may lack the new boot id that tells clients about lost writes.
+  // How reliable the election assumed this replica's files to be (position.h lists the conditions). If the condition
+  // has become worse, the term must not start, because the view may lack the new boot id that tells clients about lost
+  // writes.
   Condition elected_as = Condition::kUnusable;
   // The other replicas that have responded within the election timeout, whether or not they are voters. A replica
   // counts only if it is blank or has the same lineage and generation (see View).
@@ -112,8 +113,9 @@ class Voter {
   // Gives up the lease, makes every call of serve() return, and joins the threads.
   void stop();
 
-  // Sets the replicas to exchange heartbeats with, by their ids in the volume map. The list may include this replica.
-  // Its order breaks ties between equally good candidates, in favor of the earlier one.
+  // Sets the replicas to exchange heartbeats with, by their ids in the volume map (the volume's configuration). Unlike
+  // voter ids, these ids stay the same when a replica is initialized again. The list may include this replica. Its
+  // order breaks ties between equally good candidates, in favor of the earlier one.
   void set_replicas(std::vector<Id> ids_in_map);
 
   // Answers the heartbeats on an incoming kVotes link, and returns when the link ends.
@@ -133,15 +135,15 @@ class Voter {
   bool has_lease(uint64_t term) const;
 
   // Starts to commit `next`, which is a copy of state().led with different in_sync, voters, min_in_sync or owes_scrub.
-  // The primary must remain in sync. The proposal is complete when `led` shows the change and is_proposing is false. A
-  // change of voters takes two views, and the second follows automatically.
+  // The primary must remain on the in-sync list. The proposal is complete when `led` shows the change and is_proposing
+  // is false. A change of voters takes two views, and the second follows automatically.
   //
   // Returns false if this replica is not the primary, `next` is malformed or based on an outdated view, or another
   // proposal is in progress.
   bool propose(const View& next);
 
   // Ends this primary's term and lease at once, and lets `successor` become a candidate without waiting. If `successor`
-  // is none, any replica may be elected, including this one. Does nothing unless this replica is the primary.
+  // is the null id, any replica may be elected, including this one. Does nothing unless this replica is the primary.
   void resign(const Id& successor);
 
   // Makes this replica the primary and only voter of a new generation, without an election. The administrator uses this

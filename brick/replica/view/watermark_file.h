@@ -11,9 +11,9 @@ namespace voldfs::replica::views {
 
 // The file `.voldfs/replica/watermarks`, which helps to detect that a replica's disk was rolled back to an earlier
 // state. For each voter it stores the highest Watermark (promised term, view and checkpoint) that this replica has
-// heard of. The Voter calls raise() with what a peer reports, and sends get() back to that peer, which can then see
-// whether it has lost state. A replica that was rolled back also stores its own watermark here, so that it remembers
-// the rollback after a restart.
+// heard of. None of these values decreases in normal operation. The Voter calls raise() with what a peer reports, and
+// sends get() back to that peer, which can then see whether it has lost state. A replica that was rolled back also
+// stores its own watermark here, so that it remembers the rollback after a restart.
 //
 // A background thread writes the file, so no call and no vote waits for the disk. If the file is lost or out of date,
 // the only consequence is that a rollback may go unnoticed. Any thread may call any method.
