@@ -15,8 +15,9 @@ namespace voldfs::replica {
 // synced write, and either version of the unsynced bytes is correct until a client has read one. So the first heal may
 // skip that data (see "After a blackout" in docs/design/heal.md).
 //
-// The primary creates one Deferral for each heal. PatchMaker offers each file to take(). Before the last round, the
-// heal either calls cancel() or keeps files() for HealHost::defer(). Only the heal's thread uses the object.
+// The primary creates one Deferral for each heal. PatchMaker offers each file to take(). Before its last round (in
+// which it blocks updates and copies the remaining changes), the heal either calls cancel() or keeps files() for
+// HealHost::defer(). Only the heal's thread uses the object.
 class Deferral {
  public:
   // If `is_on` is false, nothing is ever deferred.
@@ -26,7 +27,9 @@ class Deferral {
   // Excludes the region's inodes from deferral, because the target is missing the region or knows that its copy is
   // damaged.
   void require(const Region& region);
-  // Defers the byte ranges of `work` if that is allowed. Returns false if the caller has to compare them now.
+  // Defers the byte ranges of `work`, and returns true. Returns false if the caller has to compare them now. That is
+  // the case if deferral is off, if too many ranges are deferred, or if require() has excluded the file. It is also the
+  // case for the brick's own files, and for files that are immutable, are append-only or have capabilities.
   bool take(const InodeWork& work, const LinkedInode& file);
 
   const DeferredRanges::Files& files() const { return files_; }

@@ -28,9 +28,10 @@ class DirectoryPatcher {
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
   // Returns the name at which the last apply() failed. It is empty if the failure was at the directory itself.
   const std::string& failed_name() const { return failed_name_; }
-  // Works like open_linked(), but refuses an inode that somebody has moved out of the brick, because a heal must never
-  // change such an inode. The inode is removed from the index and the call fails with ESTALE, so that a new one is
-  // created. With `is_suspect`, a file also counts as moved out if it has several links or no known path.
+  // Opens an inode that has a name, like open_linked(), but refuses an inode that somebody has moved out of the brick,
+  // because a heal must never change such an inode. The inode is removed from the index (the table from keys to local
+  // inodes) and the call fails with ESTALE, so that a new one is created. `is_suspect` means that the directory which
+  // gets the name is marked as damaged. A file then also counts as moved out if it has several links or no known path.
   Result<LinkedInode> open_in_tree(const InodeKey& key, bool is_suspect = false);
   // Returns true if this heal has given up the inode in that way. Other names in the tree may still lead to the old
   // inode.
@@ -39,7 +40,8 @@ class DirectoryPatcher {
  private:
   // Removes a moved-out inode from the index, and adds it to recreated_.
   Result<void> abandon(const InodeKey& key);
-  // Makes `name` lead to `wanted`, or removes the name if `wanted` is empty.
+  // Makes `name` lead to `wanted`, or removes the name if `wanted` is empty. `is_intact` means that the primary can
+  // supply the inode.
   Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted,
                          bool is_intact = true);
   Result<void> set_damaged_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
@@ -66,7 +68,8 @@ class DirectoryPatcher {
   Staging& staging_;
   NameChanger names_;
   const uint64_t seed_;  // The random seed of fingerprint().
-  // This set has at most kReportEntriesMax keys. For any further inodes, the next sweep finds the other names.
+  // This set has at most kReportEntriesMax keys. For any further inodes, the next sweep (the background comparison of
+  // the replicas) finds the other names.
   std::set<InodeKey> recreated_;
   InodeKey listed_dir_;           // The directory whose listing is in progress. A listing may span several batches.
   std::vector<uint64_t> listed_;  // The fingerprints of the names in that listing so far.

@@ -10,7 +10,8 @@ namespace voldfs::replica {
 struct HealOptions {
   // The heal fails if the other replica sends nothing for this long.
   int64_t silence_ms = 20'000;
-  // The last round blocks updates for at most this long. If the round takes longer, it is tried again.
+  // The last round, which copies the remaining changes, blocks updates for at most this long. If the round takes
+  // longer, it is tried again.
   int64_t freeze_ms = 2'000;
   // The target syncs and stores its progress at this interval.
   int64_t checkpoint_ms = 30'000;
@@ -18,7 +19,7 @@ struct HealOptions {
   size_t work_max = 65'536;
   // The maximum number of steps (see PatchStep) in one message.
   size_t batch_steps = 2'048;
-  // A directory that is larger than this is compared in several passes.
+  // A directory that is larger than this is compared in several parts.
   uint64_t listing_bytes = size_t{8} << 20;
   // If this is set, the heal may leave file data to a later heal (see Deferral).
   bool may_defer = false;

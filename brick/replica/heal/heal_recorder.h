@@ -19,15 +19,16 @@ namespace voldfs::replica {
 // change. Only the heal's thread uses the object.
 class HealRecorder {
  public:
-  // `source` is the primary's voter id. `work_max` is the capacity of needed().
+  // `source` is the primary's voter id, which identifies it among the replicas. `work_max` is the capacity of needed().
   HealRecorder(Journal& journal, DigestTable& digests, const Id& source, size_t work_max)
       : journal_(journal), digests_(digests), origin_(DigestTable::origin_of(source)), needed_(work_max) {}
 
-  // Announces a batch. If one of its changes requires a sync of the dirty-region log, that sync also covers the
-  // attributes and data of the whole batch.
+  // Announces a batch of patches (the primary's descriptions of its inodes) before it is applied. If one of its changes
+  // requires a sync of the dirty-region log, that sync also covers the attributes and data of the whole batch.
   void expect(const PatchBatch& batch);
-  // Call this before the item changes. It may sync the dirty-region log. It also records that the inode is a copy of
-  // the source's, so that a later comparison does not count the two as independent votes.
+  // Call this before the item (a name, attributes or a byte range) changes. It may sync the dirty-region log. It also
+  // records that the inode is a copy of the primary's, so that a later comparison does not count the two as independent
+  // votes.
   Result<void> will_change(const Item& item);
   // Works like will_change(), for a change that leaves the item different from the primary's. It adds the item to
   // needed().

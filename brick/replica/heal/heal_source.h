@@ -25,7 +25,7 @@
 //   3. The primary locks nothing, so clients change files during the round. The next round handles these changes. If
 //      the rounds do not shrink, the primary slows the writers down.
 //   4. After a small round, the primary freezes (blocks) updates and runs a last round. The target is then exactly at
-//      the frozen position, and follows the stream from there.
+//      the frozen position, and applies the stream's updates from there.
 //
 // The primary's copy may be the damaged one. So before the target destroys data whose loss no logged update accounts
 // for, it saves that data in its quarantine.
@@ -61,8 +61,9 @@ struct HealProgress {
 // other end of `link` equal to `tree`, which may change meanwhile. Peer calls it on the thread that serves that
 // replica, and the call blocks until the heal ends. Another thread can cancel it with Link::shut_down().
 //
-// On success, host.follow() has been called. On failure, the result is a sentence for the administrator. In both cases
-// updates are unfrozen and writers run at full speed when the function returns.
+// On success, the target has been registered with host.follow(), so that it gets all later updates. On failure, the
+// result is an error message for the administrator. In both cases updates are unfrozen and writers run at full speed
+// when the function returns.
 Explained<void> heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, HealHost& host,
                      HealProgress& progress, const HealOptions& options = {});
 

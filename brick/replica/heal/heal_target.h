@@ -13,9 +13,9 @@ namespace voldfs::replica {
 // link for a heal. It answers the primary's requests on the calling thread until the heal ends, and nothing else may
 // change the tree meanwhile.
 //
-// Before the first change, the journal's condition becomes kUnusable, so that a partly healed replica is never elected
-// as primary. After a successful heal, the condition is kExact. On failure, the result is a sentence for the
-// administrator, and the next heal continues from what the journal has recorded.
+// Before the first change, the journal's condition (how far the tree can be trusted) becomes kUnusable, so that a
+// partly healed replica is never elected as primary. After a successful heal, the condition is kExact. On failure, the
+// result is an error message for the administrator, and the next heal continues from what the journal has recorded.
 Explained<void> serve_heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
                            const HealOptions& options = {});
 

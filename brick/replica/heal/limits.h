@@ -26,8 +26,9 @@ inline constexpr uint64_t kBytesPerLogBlock = uint64_t{2} << 20;
 
 // The number of regions, and of keys, in one report of the target. The rest follows in later reports.
 inline constexpr size_t kReportEntriesMax = 4096;
-// The number of inodes that the primary has lost and asks the target about in one round. If there are more, all
-// directories are compared, which finds the rest. The constant also bounds other sets of keys in a heal.
+// The number of lost inodes (those that have disappeared although no update has completely removed them) that the
+// primary asks the target about in one round. If there are more, all directories are compared, which finds the rest.
+// The constant also bounds other sets of keys in a heal.
 inline constexpr size_t kLostInodesMax = 65'536;
 // A provisional heal (see Deferral) defers data only if reading it would cost more than kUndeferredBytesMax. Each range
 // counts as kBytesPerSeek more than its size.
@@ -43,7 +44,7 @@ inline constexpr int64_t kEmptyStagingBytesMax = int64_t{64} << 10;
 // blocks, or that took at most kShortRoundMs.
 inline constexpr uint64_t kSmallRoundCost = 256;
 inline constexpr int64_t kShortRoundMs = 100;
-// The bounds of the delay that a heal imposes on each change by a client while the heal is not catching up.
+// The bounds of the delay that a heal adds to each change that a client makes, while the heal is not catching up.
 inline constexpr int64_t kSlowdownMinUs = 100, kSlowdownMaxUs = 100'000;
 // The heal fails after this many attempts at the last round.
 inline constexpr int kFreezesMax = 10;

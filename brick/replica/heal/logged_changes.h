@@ -26,9 +26,9 @@ class LoggedChanges {
  public:
   explicit LoggedChanges(size_t size_max) : size_max_(size_max) {}
 
-  // Returns true if the record proves that an update changed this name or these bytes. A record of attributes does not.
-  // Nor do the coarse records that a crash leaves in the log: ranges of inode keys, and byte ranges that consist of
-  // whole dirty regions.
+  // Returns true if the log record `region` proves that an update changed this name or these bytes. A record of
+  // attributes does not. Nor do the coarse records that a crash leaves in the log: ranges of inode keys, and byte
+  // ranges that consist of whole regions of the dirty-region log (see DirtyLog).
   static bool is_exact(const Region& region) {
     const bool may_be_dirty_region =
         region.begin % kDirtyDataBytes == 0 && (region.end % kDirtyDataBytes == 0 || region.end == Item::kToEnd);

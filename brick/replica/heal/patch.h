@@ -31,7 +31,7 @@ struct PatchStep {
     kHole = 7,          // The bytes [begin, end) are a hole.
     kPreallocated = 8,  // The bytes [begin, end) are preallocated.
     kCompare = 9,       // Asks for the hashes of the blocks in [begin, end).
-    // These kinds require the link feature kLinkRepair.
+    // These kinds require the link feature kLinkRepair, a capability that both replicas must support.
     kLoggedChange = 10,    // An update has changed `region` (see LoggedChanges).
     kLost = 11,            // Like kGone, but no update has completely removed the inode. A crash may be the cause.
     kSkipped = 12,         // The primary's copy of `inode.key` is damaged, so the target keeps its own.
@@ -77,7 +77,7 @@ struct PatchBatch {
 uint64_t hash_heal_block(std::span<const std::byte> block);
 
 // Tells the target which part of its change log to send: nothing (in a full heal), the part since a position that both
-// replicas have been at, or the part since the bookmark of an interrupted full heal.
+// replicas have been at, or the part since the bookmark (the stored progress) of an interrupted full heal.
 enum class HealStart : uint8_t { kNothing = 0, kSincePosition = 1, kSinceBookmark = 2 };
 
 // The target's reply to any request after kHistory.

@@ -18,9 +18,10 @@ namespace voldfs::replica {
 // differ. Short ranges are sent directly. For longer ones, the PatchMaker asks the target for block hashes, and sends
 // only the blocks that differ.
 //
-// heal() creates one PatchMaker. In each round it calls describe() for every inode of its work list, and then settle()
-// and resolve_nameless(). The steps go out through the PatchPipeline, and the target's answers are handled as they
-// arrive. SourceDamage decides what happens to an inode that cannot be read.
+// heal() creates one PatchMaker. In each round (one pass over what has changed since the previous round) it calls
+// describe() for every inode of its work list, and then settle() and resolve_nameless(). The steps go out through the
+// PatchPipeline, and the target's answers are handled as they arrive. SourceDamage decides what happens to an inode
+// that cannot be read.
 //
 // The class takes no locks, so that it never blocks clients. Whatever changes while it reads is logged, and is
 // described again in the next round. Only the heal's thread uses the object.
@@ -44,6 +45,7 @@ class PatchMaker {
   // Waits until the target has applied everything that was described, including the blocks that its answers called for.
   Result<void> settle();
   // Handles the inodes that the target has reported as nameless, and tells the target which of them it may delete.
+  // Returns how many of them the primary can and cannot open.
   Result<Nameless> resolve_nameless();
 
   // After an error, returns the path that could not be read.

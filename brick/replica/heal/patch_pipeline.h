@@ -35,8 +35,9 @@ class PatchPipeline {
     std::vector<uint64_t> hashes{};
   };
 
-  // `batch_steps` is the maximum number of steps in a batch. `wanted` is called with each region that the target
-  // reports. `pace` is called before each step, and may sleep to throttle the heal.
+  // `batch_steps` is the maximum number of steps in a batch. `wanted` is called with each region (a part of the files
+  // that has to be compared) that the target reports. `pace` is called before each step, and may sleep to throttle the
+  // heal.
   PatchPipeline(HealChannel& channel, HealProgress& progress, size_t batch_steps,
                 std::function<void(const Region&)> wanted, std::function<void()> pace);
 
@@ -49,15 +50,18 @@ class PatchPipeline {
   Result<void> add_logged_change(const Region& region);
   // Sends the current batch, and waits until the target has applied all steps.
   Result<void> drain();
-  // Drains the pipeline, sends a request of another type, and waits for the reply. Returns HealReport::has_more.
+  // Drains the pipeline, sends a request of another type, and waits for the reply. Returns true if repeating the
+  // request would report more regions.
   Result<bool> ask(HealMessage type, const VarintWriter& payload = {});
 
   // Returns true if take_comparison() or take_nameless() has something to return.
   bool has_answers() const { return !compared_.empty() || !nameless_.empty(); }
+  // Removes and returns an answered kCompare step, if there is one.
   std::optional<Comparison> take_comparison();
   // Throttles the heal before a read that may add no step.
   void pace() { pace_(); }
-  // Removes and returns the inodes that the target has reported in HealReport::nameless.
+  // Removes and returns the inodes that the target has reported in HealReport::nameless, which normally means that it
+  // has no name for them.
   std::vector<InodeKey> take_nameless() { return std::exchange(nameless_, {}); }
 
   // Returns the amount of work in all steps so far, counted in inodes, entries and blocks.

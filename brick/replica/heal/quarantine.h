@@ -135,7 +135,7 @@ class Quarantine {
   // already open, its mark can only become more severe. It does not sync. Fails with EDQUOT if there are too many
   // unrepaired entries.
   Result<void> raise(QuarantineEntry wanted);
-  // Works like raise(), but only logs an error.
+  // Works like raise(), but logs an error instead of returning it.
   void raise_or_log(QuarantineEntry wanted);
   // Returns true if the bounds for this kind of entry allow `more` to be added. `own_bytes` is what the growing entry
   // already uses. A disputed entry may have any size if no other disputed entry uses space.

@@ -24,9 +24,10 @@ inline constexpr const char* kNeedsFsckReason =
 
 // Marks this replica's copy of the items (names, attributes or byte ranges) as damaged, by opening a disputed entry in
 // the quarantine for each. The next heal then saves whatever it replaces in them. The function syncs the file system.
-// It only logs errors, because the heal is needed in any case.
+// Errors are logged and not returned, because the heal is needed in any case.
 void mark_damaged(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const Reason& reason);
-// Marks the item's inode as damaged because it cannot be read, unless it is already marked so. It only logs errors.
+// Marks the item's inode as damaged because it cannot be read, unless it is already marked so. Errors are logged and
+// not returned.
 void mark_unreadable(const Tree& tree, Quarantine& quarantine, const Item& item);
 
 // A name that a heal has removed from an inode, and what is known about the cause. The cause decides whether the inode
@@ -79,8 +80,8 @@ class QuarantineWriter {
   void distrust_source(const InodeKey& key);
   // Returns true if the heal has patched a directory for which distrust_source() was called.
   bool has_untrusted_directory() const { return has_untrusted_directory_; }
-  // Closes the open entries after a successful heal. An entry stays open if it is a tie of which nothing was replaced,
-  // or if its inode was passed to skip() or leave_to_fsck().
+  // Closes the open entries after a successful heal. An entry stays open if its mark is kTied (it is unknown which copy
+  // is intact) and no content was saved. It also stays open if its inode was passed to skip() or leave_to_fsck().
   Result<void> finish();
   // Notes that the primary cannot supply the inode, so that this heal does not repair it. Pass `outdated_path` if this
   // replica's copy may be missing changes. The copy is then marked as withheld, so it is not served.
@@ -126,12 +127,14 @@ class QuarantineWriter {
   Result<void> move_inode(QuarantineEntry& entry, int inode, const Move& move);
   // Fails with EDQUOT unless the quarantine's bounds allow the entry to grow by `bytes`. It reserves nothing.
   Result<void> claim_space(const QuarantineEntry& entry, uint64_t bytes) const;
+  // Interprets the result `kept` of saving the entry's content. Returns true if the content was saved, and false if an
+  // unexplained copy was dropped for lack of space. Any other error is returned.
   Result<bool> conclude(const QuarantineEntry& entry, const Result<void>& kept);
 
   Tree& tree_;
   Quarantine& quarantine_;
   LoggedChanges logged_changes_;
-  // See distrust_source(). Beyond kLostInodesMax ranges, new keys widen an existing one.
+  // The inodes that were passed to distrust_source(). Beyond kLostInodesMax ranges, new keys widen an existing range.
   RangeSet<InodeKey> untrusted_;
   bool has_untrusted_directory_ = false;
   std::set<InodeKey> mapped_;    // The brick's own memory-mapped files, which differ without any log record.

@@ -24,8 +24,9 @@ class ReadCheck {
   ReadCheck(Tree& tree, const Journal& journal, const SourceDamage& damage, HealChannel& channel,
             HealProgress& progress);
 
-  // Reads everything in `list`, and empties the list. File data is read only if `with_data` is set. Damage that the
-  // heal could skip is ignored. Any other read error aborts the channel with a sentence that names the file.
+  // Reads everything in `list`, and empties the list. File data is read only if `with_data` is set. Damage is ignored
+  // if the heal can continue by leaving the target's copy of that inode in place. Any other read error aborts the
+  // channel with an error message that names the file.
   Result<void> read_all(WorkList& list, bool with_data);
 
  private:

@@ -36,7 +36,8 @@ class Staging {
   Result<void> move_in(int inode, int dir, const char* name, const InodeKey& key);
   // Moves a staged inode to the entry `name` of the directory `dir`. Returns false if the inode is not staged.
   Result<bool> take(const InodeKey& key, int inode, int dir, const char* name);
-  // Forgets why the inode was staged. Call it after moving a directory, which may have been here, to a new name.
+  // Forgets why the inode was staged. Call it after moving a directory to a new name, because the directory may have
+  // been in the staging folder.
   Result<void> release(const InodeKey& key);
   // Deletes the inode if it is staged, unless the QuarantineWriter saves it. The entries of a directory are staged in
   // turn. `is_lost` means that no update has removed the inode on the primary.
@@ -45,7 +46,8 @@ class Staging {
   // there. They are discarded if an update has removed their name, and preserved otherwise.
   Result<void> empty();
   // Call this if the primary has lost the inode through damage. If the inode is staged, it gets its old name back. If
-  // that is impossible, it goes into the quarantine as a disputed copy.
+  // that is impossible, it goes into the quarantine as a disputed copy, which stays until the administrator discards
+  // it.
   Result<void> preserve(const InodeKey& key);
 
   // Returns the keys that were staged since the last call of this method or of list(), at most kReportEntriesMax.
@@ -59,6 +61,7 @@ class Staging {
   Result<void> replace_if_large();  // REQUIRES: the folder is empty.
   Result<void> put(const LostName& lost, int dir, const char* name, const InodeKey& key);
   Result<void> move_in(int inode, int dir, const char* name, const InodeKey& key, const std::string& staged);
+  // Moves a staged inode back to its former name. Returns false if that directory is gone or the name is taken.
   Result<bool> give_name_back(const InodeKey& key, const LostName& lost);
   Result<void> remove_staged(const std::string& staged, const InodeKey& key, bool is_lost);
   // Removes a name permanently, unless the QuarantineWriter takes the inode.

@@ -38,12 +38,12 @@ struct InodeWork {
 // more comparisons, but never misses a difference. Only one thread may use a list.
 class WorkList {
  public:
-  // `size_max` is the number of inodes, names and byte ranges from which on regions are widened.
+  // Once the list contains `size_max` inodes, names and byte ranges, further regions are widened.
   explicit WorkList(size_t size_max) : size_max_(size_max) {}
 
   void add(const Region& region);
   // Removes and returns the work for the inode with the lowest key, or nothing if no key is below `limit`. Ranges of
-  // keys are expanded into inodes through the tree's index, and reading the index can fail.
+  // keys are expanded into inodes through the tree's index (its table of all keys), and reading the index can fail.
   Result<std::optional<InodeWork>> take(const Tree& tree, const InodeKey& limit);
   // Removes and returns about `count` regions.
   std::vector<Region> take_regions(size_t count);

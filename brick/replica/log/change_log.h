@@ -24,9 +24,9 @@ namespace voldfs::replica {
 // blocks. The blocks are grouped into segments, which share the file `.voldfs/replica/changes`. When the file cannot
 // grow, the oldest segment is overwritten.
 //
-// Journal owns the log. For each update it calls append() and advance(), and at each checkpoint it calls sync() and
-// stores the returned Layout. A reader calls seal() and find(), and then read() until the cursor reaches the block
-// number that seal() returned.
+// Journal owns the log. For each update it calls append() and advance(), and at each checkpoint (a periodic sync of the
+// file system) it calls sync() and stores the returned Layout. A reader calls seal() and find(), and then read() until
+// the cursor reaches the block number that seal() returned.
 //
 // Appending never fails, so that a full or bad disk does not stop updates here. Instead, a reader gets an error for a
 // block that was overwritten, lost or damaged, and the heal then compares everything. Any thread may call any method.
@@ -53,7 +53,7 @@ class ChangeLog {
   static Result<Layout> create(int folder, uint64_t disk_bytes);
   static Result<std::unique_ptr<ChangeLog>> open(int folder, Layout layout);
 
-  // Adds a record, tagged with the highest position that advance() was given. The record stays in memory until its
+  // Adds a record, tagged with the highest position that was passed to advance(). The record stays in memory until its
   // block is full or sealed.
   void append(const Region& region);
   // Notes that the replica has reached `position`, which becomes the tag of the following records.

@@ -33,8 +33,8 @@ struct History {
 };
 
 // Records how far a full heal of this replica has come, so that an interrupted heal can resume. A full heal compares
-// all inodes in the order of their keys. Each inode before `cursor` was made equal to the primary's copy at some time
-// between the positions `since` and `until`.
+// all inodes in the order of their keys (their ids on all replicas). Each inode before `cursor` was made equal to the
+// primary's copy at some time between the positions `since` and `until`.
 struct Bookmark {
   InodeKey cursor;
   Position since;

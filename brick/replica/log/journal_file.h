@@ -16,6 +16,7 @@ namespace voldfs::replica {
 // The state that a Journal stores besides its two logs. It tells how far the replica's tree (its copy of the files) can
 // be trusted, and describes the last checkpoint, at which the file system was synced.
 struct JournalHeader {
+  // How far the tree can be trusted. journal.h lists the conditions and their order.
   Condition condition = Condition::kUnusable;
   bool is_closed = false;  // The replica stopped in an orderly way: the tree was synced, and has not changed since.
   bool has_failed_sync = false;          // A sync of the file system has failed since the last heal.
@@ -25,7 +26,8 @@ struct JournalHeader {
   std::optional<Bookmark> bookmark{};  // The progress of an unfinished full heal.
   uint64_t dirty_slots = 0;            // The number of slots in the dirty-region log.
   ChangeLog::Layout changes{};
-  std::optional<Timestamp> watched_from{};  // See CtimeTable::watch_from(). An older release erases it.
+  // The time from which an unexpected ctime counts as a change by another program. An older release erases it.
+  std::optional<Timestamp> watched_from{};
 
   // Returns what a process that starts in the boot `host_boot` knows about the tree. Unless the journal was closed, the
   // condition is at best kInexact within the same boot, and at best kLostCache after a reboot.

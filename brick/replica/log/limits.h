@@ -32,7 +32,8 @@ inline constexpr uint64_t kDirtyKeysPerChange = 8;
 inline constexpr uint8_t kDirtyChangesCountedMax = 32;
 // Once a file has this many separate ranges with records of one width, its next record is wider.
 inline constexpr size_t kDirtyRangesMax = 16;
-// A wide record is chosen again in the next epoch if this many of its narrowest cells were written to.
+// A wide record is chosen again in the next epoch (the time between two checkpoints) if this many of its narrowest
+// cells were written to.
 inline constexpr uint64_t kDirtyCellsToRenew = 8;
 // The size of the hash table that counts the changes of each cell. On a collision, the new cell displaces the old one.
 inline constexpr size_t kDirtyChangeCounters = 4096;

@@ -13,6 +13,10 @@
 // The encoding of a replica's logs and of the messages of a heal. Numbers are unsigned LEB128, and byte strings are
 // preceded by their length. There are no type tags, so the reader must ask for the values in the order in which they
 // were written. docs/reference/replica-heal.md lists the formats.
+//
+// Besides numbers and strings, the values are keys (the ids of inodes on all replicas), positions in the stream of
+// updates, regions (parts of the files that may have changed), a History (the positions at which a replica has been),
+// and a Bookmark (the progress of an interrupted heal).
 namespace voldfs::replica {
 
 // Appends encoded values to a buffer that it owns. The methods return the writer, so that calls can be chained.
@@ -59,6 +63,7 @@ class VarintReader {
 
   // Marks the input as invalid. Callers use it when a value fails a check of their own.
   void reject();
+  // Returns true if unread bytes remain. It is false after malformed input, so a loop over has_more() always ends.
   bool has_more() const { return !rest_.empty(); }
   bool is_valid() const { return is_valid_; }
   // Returns true if the input is valid and all of it has been read.
