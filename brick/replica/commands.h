@@ -19,7 +19,7 @@ namespace voldfs::replica {
 //   discard            Removes the entry "id" from the quarantine. "force" overrides the safety checks.
 //
 // Only the primary accepts hand-over, verify, heal and min-in-sync. The function returns a JSON object, which is
-// `{"error": SENTENCE}` after a failure. It does not wait for a hand-over, verification or heal to finish, so the
+// `{"error": MESSAGE}` after a failure. It does not wait for a hand-over, verification or heal to finish, so the
 // caller has to watch the status.
 std::string run_command(const ReplicaParts& parts, std::string_view json);
 

@@ -30,6 +30,28 @@
 // copies what differs. It always copies from the primary, so it could spread damage from the primary's disk. The
 // replicas therefore compare their copies in the background, and a primary whose copy is wrong hands its role to a
 // replica with an intact copy.
+// The headers in this folder share these terms:
+//
+//   mount        A client of the volume.
+//   voter id     A replica's id in views and elections. Unlike its id in the volume map (the volume's configuration),
+//                the voter id changes whenever the replica's directory is initialized.
+//   in sync      On the in-sync list of the view, so that replies wait for the replica. It does not mean equal data.
+//   current      Following the stream, and having every change that was acknowledged to a client.
+//   position     The term and index of an update in the stream.
+//   cut          To end the stream as if the primary had been killed. Later changes are not replicated.
+//   condition    How well a copy matches its position. From worst to best: kUnusable (empty or partly healed),
+//                kLostCache (unsynced changes may be missing), kInexact (it may have extra changes), and kExact.
+//   key, index   A key identifies an inode on all replicas. Each replica's index maps the keys to its own inodes.
+//   lost inode   An inode that the index lists, but that is missing from the disk or cannot be opened.
+//   item         What an update may change: a directory entry, an inode's attributes, or a range of a file.
+//   region       What the journal lists as possibly changed: an item, or the same part of all inodes in a key range.
+//   epoch        The time between the starts of two checkpoints, each of which syncs the file system.
+//   round        One iteration of a heal. The next round copies what the clients have changed in the meantime.
+//   bookmark     The stored progress of a heal of all inodes, from which an interrupted heal resumes.
+//   quarantine   A replica's table of damage marks, together with the data that it has saved before repairs.
+//   comparison   Any check of the copies against each other. A sweep is a comparison of all metadata, and a
+//                verification is a comparison of all metadata and all file data.
+//   pass         The stored progress of a daily sweep or of a verification, from which any primary can resume it.
 //
 // The subfolders divide the work as follows:
 //
@@ -56,15 +78,15 @@ class Replica {
  public:
   // Opens the directory and starts the replica. If `options.server.store.init` is set, it first initializes the
   // directory as a replica (see role/setup.h). It returns as soon as the replica listens, and does not wait for an
-  // election. An error is a sentence for the administrator.
+  // election. The error is a message for the administrator.
   static Explained<std::unique_ptr<Replica>> start(ReplicaOptions options);
   // Calls stop(), unless the replica has already been stopped or killed.
   ~Replica();
   Replica(const Replica&) = delete;
   Replica& operator=(const Replica&) = delete;
 
-  // Shuts down in order. The replica hands over the primary role if it has it, asks to be removed from the replicas in
-  // sync, and syncs its disk. If it returns soon, it can continue without a heal.
+  // Shuts down in order. The replica hands over the primary role if it has it, asks to be removed from the in-sync
+  // list, and syncs its disk. If the replica is restarted soon, it can continue without a heal.
   void stop();
   // Stops without telling the other replicas or closing the journal, as `kill -9` would. Only tests use it.
   void kill();

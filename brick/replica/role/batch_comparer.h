@@ -13,24 +13,24 @@
 
 namespace voldfs::replica {
 
-// Compares a batch of inodes on the replicas that are in sync, marks the copies that differ, and starts their repair.
+// Compares a batch of inodes on the in-sync replicas, marks the copies that differ as damaged, and starts their repair.
 // The Sweeper and the FullVerification decide which inodes to compare, and both use this class to do it.
 //
 // A caller connects to the participants with connect(). It then calls either compare_keys(), or walk() followed by
 // repair(). A copy is marked as soon as it is found to differ, but its repair starts only after the batch, because a
-// repair changes the replicas in sync or ends the term.
+// repair changes the in-sync list or ends the term.
 //
 // Only the thread of the Verifier may use this class, except for cancel().
 class BatchComparer {
  public:
   // What the comparisons of one batch have found.
   struct Found {
-    // The replica whose copy wins a tie, or none. The caller sets it.
+    // The replica whose copy wins a tie, or a null Id. The caller sets it.
     Id source{};
     // The inodes whose copies differ. The list is bounded. Further inodes are marked all the same, and are compared
     // again after the next repair.
     std::vector<RankedDifference> ranked{};
-    // A sentence about the first inode that was skipped because of an error. It is empty if none was skipped.
+    // The error message for the first inode that was skipped because of an error. It is empty if none was skipped.
     std::string skipped{};
   };
 
@@ -49,8 +49,8 @@ class BatchComparer {
   // Ends all present and future waits for other replicas. It may be called on any thread.
   void cancel() { opener_.cancel(); }
 
-  // Compares the inodes in `keys` completely, and starts their repair. `marked` contains the inodes that have a mark on
-  // some replica. Their intact copies lose the mark, provided that every data replica takes part.
+  // Compares the inodes in `keys` completely, and starts their repair. `marked` contains the inodes that have a damage
+  // mark on some replica. Their intact copies lose the mark, provided that every data replica takes part.
   Result<void> compare_keys(ComparisonGroup& group, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked);
   // Compares one slice of the tree, and adds the results to `found`. The slice ends early if the term ends, the
   // participants change, or an urgent request arrives.

@@ -33,7 +33,8 @@ class ChainPlanner {
     uint64_t delivered_bytes = 0;
     // The bytes that mounts on the secondary's server have recently sent to the primary (see UploadMeter).
     uint64_t uploaded_bytes = 0;
-    // The results of the LagTracker methods that have the same names.
+    // Whether it has yet to apply a record that was sent before the previous sample, and whether it is delaying the set
+    // (see LagTracker).
     bool is_behind = false, is_late = false;
     // When the secondary last applied a record, or last had all records.
     int64_t progressed_ms = 0;
@@ -45,7 +46,7 @@ class ChainPlanner {
   // Ends the chain, if there is one. Call it instead of sample() while the set is not suitable for a chain.
   void stay_direct();
 
-  // Returns the secondary that passes the records on to `voter`, or none if `voter` gets them from the primary.
+  // Returns the secondary that passes the records on to `voter`, or a null Id if `voter` gets them from the primary.
   Id middle_for(const Id& voter) const { return chain_ && chain_->tail == voter ? chain_->middle : Id{}; }
 
  private:

@@ -44,7 +44,7 @@ struct Context {
   // How many volume maps the directory had accepted when this Context was created.
   const uint64_t first_map = directory->maps_taken();
 
-  // Returns the voter id of this replica.
+  // Returns this replica's voter id, which identifies it in views and elections.
   const Id& self() const { return directory->identity().replica; }
   // Returns whether the disk works and the replica's own metadata files still exist. It does not access the disk. The
   // metadata is checked separately, because another thread may notice its loss before the DiskWatch does.

@@ -24,7 +24,8 @@ namespace voldfs::replica {
 enum class Trigger : uint8_t {
   // A request needs an inode whose copy on the primary is withheld or unreadable.
   kUnusable,
-  // A request needs an inode that is in the index, but cannot be opened. A crash during a removal also causes that.
+  // A request needs an inode that the inode index lists, but that cannot be opened. A crash during a removal also
+  // causes that.
   kLost,
   // A request needs an inode that was modified out of band.
   kOutOfBand,
@@ -46,7 +47,7 @@ enum class Trigger : uint8_t {
 // Everything that a decision depends on.
 struct DamageFacts {
   struct Secondary {
-    bool is_in_sync = false;
+    bool is_in_sync = false;  // It is on the view's in-sync list, so replies wait for it.
     Health health = Health::kFailed;
     bool has_failed_heal = false;  // Its last heal ended with an error.
     int64_t phase_ms = 0;          // How long it has been in its PeerState::Phase, such as being healed.

@@ -19,8 +19,8 @@ class Verifier;
 // class. The class gathers the facts, asks the damage policy (damage_policy.h) what to do, and does it, until the
 // policy has reached a final decision. All I/O and waiting happens here, so that the policy can be a pure function.
 //
-// If a secondary has the intact copy, the primary hands its role to that secondary before it replies. The successor
-// runs the request again, so the client sees no error.
+// If a secondary has the intact copy, the primary hands its role to that secondary before it replies. The client
+// resends the request to the successor, and so it sees no error.
 //
 // The Primary owns one DamageResponse for its term. The methods run on the caller's thread, which may be any thread.
 // They may wait for other replicas, and must not be called during a change of the tree, because a comparison may have
@@ -29,7 +29,8 @@ class DamageResponse final : public DamageSink {
  public:
   // The actions that only the Primary can take.
   struct Hooks {
-    // Cuts the stream of updates and ends the term. The successor runs the unfinished requests again.
+    // Cuts the stream, so that no further update is replicated, and ends the term. The successor runs the unfinished
+    // requests again.
     std::function<void(const Id& successor)> hand_over_at_once;
     // Ends the term after the running requests have finished. `demands_heal` is set if a replica runs a release that
     // does not know damage marks. This replica then declares its copy inexact, so that the successor heals it.
@@ -48,7 +49,8 @@ class DamageResponse final : public DamageSink {
         hooks_(std::move(hooks)),
         opener_(term) {}
 
-  // These methods implement DamageSink, through which the RecordingDisk reports what the clients' requests find.
+  // These methods implement DamageSink, through which the RecordingDisk reports what the clients' requests find. They
+  // are documented in tree/damage_sink.h.
   bool admits(const InodeKey& key) override;
   void on_unreadable(const Item& item) override;
   bool on_lost_inode(const InodeKey& key) override;
@@ -75,13 +77,13 @@ class DamageResponse final : public DamageSink {
     return check(Trigger::kHealOutOfBand, fd, key, UnverifiedLevel::kUnconfirmed);
   }
 
-  // Ranks the copies in each difference that the Verifier has found, and makes each replica mark its wrong copies in
-  // its quarantine. `marked` lists previously marked inodes that have been compared completely. Their intact copies
-  // lose the mark. `source` is the replica whose copy wins a tie, or none.
+  // Ranks the copies in each difference that the Verifier has found, and makes each replica record a damage mark for
+  // its wrong copies in its quarantine. `marked` lists previously marked inodes that have been compared completely.
+  // Their intact copies lose the mark. `source` is the replica whose copy wins a tie, or a null Id.
   Result<std::vector<RankedDifference>> mark_copies(ComparisonGroup& group, std::vector<Difference> differences,
                                                     const std::set<InodeKey>& marked, const Id& source);
   // Starts the next step of the repair of `all`, and returns whether there was one. The step is either a heal, which
-  // takes a secondary out of sync, or a hand-over, which ends the term.
+  // takes a secondary off the in-sync list, or a hand-over, which ends the term.
   Result<bool> repair(const ComparisonGroup& group, std::span<const RankedDifference> all);
 
   // Aborts all present and future exchanges with other replicas. The Primary calls it when the term ends.
@@ -89,8 +91,8 @@ class DamageResponse final : public DamageSink {
 
  private:
   using Action = DamageRule::Action;
-  // Examines the copies of one inode. `voters` lists this replica and then the current secondaries. It fails with
-  // EAGAIN if another thread is examining the same inode.
+  // Examines the copies of one inode. `voters` lists this replica and then the current secondaries (those that have
+  // every acknowledged change). The function fails with EAGAIN if another thread is examining the same inode.
   using Examine = std::function<Result<std::vector<RankedDifference>>(const std::vector<Id>& voters)>;
 
   // Asks the policy and carries out its actions until one of them is final. Returns that action.

@@ -11,8 +11,12 @@
 namespace voldfs::replica {
 
 // Measures the load of a replica's disk from the kernel's counters for its block device (Documentation/block/stat.rst
-// in Linux). The replicas send each other the result in their heartbeats. It lets the primary tell a busy disk, which
-// deserves more time, from a hung one, and it lets a replica whose disk reads slowly leave the reads to another.
+// in Linux). The replicas send each other the result in their heartbeats. The primary uses it to tell a busy disk, for
+// which it extends its timeouts, from a hung one. If a disk reads slowly, a secondary sends its local clients to the
+// primary for their reads, and a primary hands over its role.
+//
+// A sample is slow if its reads take at least kSlowReadMs on average although the disk is not under heavy load. A disk
+// reads slowly once it has had kSlowReadSamples more slow samples than normal ones (see limits.h).
 //
 // Each Replica has one meter. The meter reads only sysfs, so it does not block when the disk hangs. It is thread-safe.
 class DiskMeter {
@@ -20,7 +24,7 @@ class DiskMeter {
   // Opens the counters of the block device that contains the file `fd`. Returns an invalid descriptor if the file
   // system has no single device, as with ZFS, or if /sys is not mounted.
   static unique_fd counters_of(int fd);
-  // If `counters` is invalid, load() always returns a default DiskLoad.
+  // If `counters` is invalid, load() always returns a DiskLoad in which all flags are false.
   explicit DiskMeter(unique_fd counters) : counters_(std::move(counters)) {}
 
   // Returns the load over the last kDiskWindowMs. The meter has no thread, and takes a sample in this call if the last
@@ -42,6 +46,7 @@ class DiskMeter {
   Mutex<LockLevel::kLeaf> mutex_;
   // The samples of the last kDiskWindowMs, oldest first.
   std::deque<Sample> samples_ GUARDED_BY(mutex_);
+  // Until this time, the disk is reported to have seek latency, because its reads have averaged kSeekMs or more.
   int64_t seek_latency_until_ms_ GUARDED_BY(mutex_) = 0;
   // Rises with each sample of slow reads and falls with each sample of normal reads, between 0 and kSlowReadSamples.
   int slow_samples_ GUARDED_BY(mutex_) = 0;

@@ -9,31 +9,40 @@
 
 namespace voldfs::replica {
 
-// Runs a verification, which compares all attributes, entries and data of the replicas that are in sync. One is due
-// every month, and an administrator can request one at any time.
+// Runs a verification, which compares all attributes, entries and data of the in-sync replicas (those that the primary
+// waits for before it replies). A verification is due every month, and an administrator can request one at any time.
 //
 // A verification can take days, so it runs in slices, between which the Verifier does more urgent work. All replicas
-// store its position (see Pass), so it continues after a restart or under another primary.
+// store a Pass, which records how far the verification has come, so that it can continue after a restart or under
+// another primary.
+//
+// request() only stores a new pass. The Verifier's thread then calls follow_schedule(), which starts the run, and calls
+// run_slice() repeatedly while may_run() is true. The end and the result appear in VerifierState::status().
 //
 // request() may be called on any thread. All other methods are for the thread of the Verifier, or for the time before
 // that thread starts.
 class FullVerification {
  public:
-  // All arguments must outlive this object.
+  // `sweeper` runs the other background comparisons, and is used only to clear its error when a verification has
+  // finished. All arguments must outlive this object.
   FullVerification(Term& term, Membership& membership, BatchComparer& comparer, Sweeper& sweeper, VerifierState& state);
 
-  // Implements Verifier::request().
+  // Stores a new pass and wakes the Verifier's thread. `source` is the voter id of the replica whose copy wins a tie,
+  // or a null Id. Returns false if a verification is running already.
   bool request(const Id& source);
-  // Starts or ends this object's work so that it matches the stored pass. The pass changes with request(), and when the
-  // replicas exchange their passes, because an earlier primary may have started or finished a verification.
+  // Starts a run if the stored pass is unfinished, and ends the run if the pass is finished. Call it before may_run()
+  // and after each step of the Sweeper. The pass changes with request(), and when the replicas exchange their passes,
+  // because an earlier primary may have started or finished a verification.
   void follow_schedule();
-  // Returns whether the monthly verification is due, and a secondary is in sync.
+  // Returns whether the monthly verification is due, and an in-sync secondary is up to date.
   bool is_due() const;
-  // Returns whether a verification is under way and has enough participants. If a replica has left, the verification
-  // waits for Timeouts::stable_ms(), so that a reboot does not leave a part of that replica's copy unverified.
+  // Returns whether a verification is under way and at least two copies can be compared. If there are fewer copies than
+  // the pass has recorded, it returns false until the participating replicas have stayed the same for
+  // Timeouts::stable_ms(). That gives a rebooting replica time to return, so that no part of its copy is skipped.
   bool may_run() const;
   // Compares the next slice. After a failure it returns how many milliseconds the caller must wait before the next
-  // attempt. The verification is abandoned after kVerifyTriesMax failures in a row. REQUIRES: may_run()
+  // attempt, and otherwise no value. The verification is abandoned after kVerifyTriesMax failures in a row. REQUIRES:
+  // may_run()
   std::optional<int64_t> run_slice();
   // Call this when the participants have changed, because the earlier failures may have been caused by one of them.
   void reset_failures() { failures_ = 0; }
@@ -52,7 +61,8 @@ class FullVerification {
   unsigned failures_ = 0;
   // Null if no verification is under way.
   std::shared_ptr<VerifyProgress> progress_;
-  // A sentence about the first inode that was skipped because of an error. It is empty if there is none.
+  // The error message for the first inode that this run could not compare, or empty. It becomes the verification's
+  // error in the status.
   std::string skipped_;
 };
 

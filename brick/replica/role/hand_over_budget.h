@@ -10,7 +10,12 @@
 
 namespace voldfs::replica {
 
-// Why a primary wants to hand its role to another replica.
+// Why a primary wants to hand its role to another replica:
+//
+//   kSlowness            Its disk or its network link is slow.
+//   kCorruption          The kernel has reported damaged file system metadata, and the affected inode is unknown.
+//   kDamagedHealSource   A heal cannot read something that it has to copy from the primary.
+//   kDamagedInode        The primary's copy of a particular inode is unreadable or wrong.
 enum class HandOverCause : uint8_t { kSlowness, kCorruption, kDamagedHealSource, kDamagedInode };
 
 // Limits how often a replica hands over the primary role for the same cause. Without a limit, the role would circulate
@@ -22,7 +27,8 @@ enum class HandOverCause : uint8_t { kSlowness, kCorruption, kDamagedHealSource,
 class HandOverBudget {
  public:
   // Counts one hand-over and returns true, unless `count_max` have already been counted in the current period. A period
-  // starts with its first hand-over and lasts for `period_ms`. Each pair of `cause` and `inode` has its own count.
+  // starts with its first hand-over and lasts for `period_ms`. Each pair of `cause` and `inode` has its own count. Only
+  // kDamagedInode is used with an inode.
   bool spend(HandOverCause cause, unsigned count_max, int64_t period_ms, const InodeKey& inode = {}) {
     const MutexLock lock(mutex_);
     std::erase_if(spent_, [](const auto& each) { return each.second.ends_ms <= boottime_ms(); });
@@ -34,7 +40,7 @@ class HandOverBudget {
 
  private:
   struct Spent {
-    int64_t ends_ms = 0;
+    int64_t ends_ms = 0;  // When the period ends, on the clock of boottime_ms().
     unsigned count = 0;
   };
 

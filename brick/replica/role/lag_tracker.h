@@ -13,8 +13,8 @@ namespace voldfs::replica {
 using status::Slowness;
 
 // Tracks how well one replica keeps up with the others, in order to find a slow disk or network link
-// (docs/design/replication.md, "Slow replicas"). Every reply waits for all replicas in sync, so one slow replica slows
-// down the whole set.
+// (docs/design/replication.md, "Slow replicas"). Every reply waits for all replicas on the view's in-sync list, so one
+// slow replica slows down the whole set.
 //
 // A fixed latency limit cannot tell a slow replica from a heavy load. But all replicas apply the same changes, so a
 // replica that is still busy while the others are idle must be the slower one. The tracker adds up such time as a debt,
@@ -36,7 +36,7 @@ class LagTracker {
   void sample_disk(const DiskLoad& load) { load_ = load; }
 
   // Returns whether this replica's disk or link has been slow for `threshold_ms` in total. `others` are the trackers of
-  // the other replicas in sync. With fewer than two of them, the result is always kNone. The call updates the debt, so
+  // the other in-sync replicas. With fewer than two of them, the result is always kNone. The call updates the debt, so
   // make it exactly once after each round of samples.
   Slowness detect_slowness(std::span<const LagTracker* const> others, int64_t threshold_ms);
   // Returns whether the primary's own link has been slow, and not merely saturated, for `threshold_ms`. Call it on the
@@ -83,6 +83,7 @@ class LagTracker {
 
   void advance(int64_t now_ms);
 
+  // The time of the last sample, and the interval between the last two samples.
   int64_t sampled_ms_ = 0, elapsed_ms_ = 0;
   std::array<Queue, 2> queues_;
   Mark record_, sync_;

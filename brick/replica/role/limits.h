@@ -14,7 +14,7 @@ inline constexpr uint32_t kElectionTimeoutMsDefault = 2'500;
 // The timeouts of a replica. All are derived from the election timeout, so that one flag adapts them to a slow server.
 // The comments give the defaults in parentheses.
 struct Timeouts {
-  // The election timeout. A secondary that does not respond for this long is removed from the replicas in sync (2.5 s).
+  // The election timeout. A secondary that does not respond for this long is removed from the in-sync list (2.5 s).
   int64_t silence_ms = kElectionTimeoutMsDefault;
 
   // After the primary was cut off or paused, the secondaries get this long to respond before it acts (0.5 s).
@@ -33,8 +33,8 @@ struct Timeouts {
   int64_t cut_off_ms() const { return slow_ms(); }
   // For this long, a replica tells the others that it has stepped down because mounts could not reach it (1 hour).
   int64_t step_down_notice_ms() const { return 12 * stable_ms(); }
-  // After a replica has been in sync for this long, its earlier removals are forgotten. If it is the preferred replica,
-  // it can also get the primary role back (5 minutes).
+  // After a replica has been in sync for this long, its earlier removals are forgotten. If it is the preferred replica
+  // (the first in the volume map), it can also get the primary role back (5 minutes).
   int64_t stable_ms() const { return 120 * silence_ms; }
   // A replica that was removed too often must follow the stream for a while before it rejoins. That probation starts at
   // stall_ms(), and doubles with each further removal up to this limit (10 minutes).
@@ -109,7 +109,7 @@ inline constexpr size_t kEntriesListedMax = 1000, kEntriesListedBytesMax = size_
 
 // The length of one slice of a sweep and of a verification. Repairs start only at the end of a slice.
 inline constexpr int64_t kSweepSliceMs = 2'000, kVerifySliceMs = 600'000;
-// The interval at which the replicas store the position of a pass during a slice.
+// The interval at which the replicas store the progress of a daily sweep or verification during a slice.
 inline constexpr int64_t kCursorEveryMs = 1'000;
 // The progress estimate of a verification counts each inode as this much data.
 inline constexpr uint64_t kBytesPerInode = 4096;

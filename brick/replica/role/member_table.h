@@ -12,23 +12,27 @@
 
 namespace voldfs::replica {
 
-// A snapshot of what the primary knows about one secondary.
+// What the primary knows about one secondary (a member of the MemberTable), copied at one moment.
 struct MemberState {
-  PeerState peer;
-  FollowerState follower;
+  PeerState peer;          // Whether the primary is connecting to it, healing it, or streaming updates to it.
+  FollowerState follower;  // How far it has applied the stream, according to its reports.
   Health health = Health::kFailed;
+  // Whether it is on the view's in-sync list, which means that replies to clients wait for it. A secondary can fail and
+  // still be on the list. Health::kCurrent says that it actually follows the stream.
   bool is_in_sync = false;
   int64_t in_sync_for_ms = 0;
-  // Why the secondary counts as slow. A slow secondary is kept out of sync if the set can do without it.
+  // Why the secondary is slow, which means that it applies updates much later than the other replicas. A slow secondary
+  // is taken off the in-sync list if the set can serve without it.
   Slowness slowness = Slowness::kNone;
-  // Whether it has been slow, or has read slowly, at any time in this term.
+  // Whether `slowness` or `reads_slowly` has been set at any time in this term.
   bool was_slow = false;
-  // Whether its disk has read slowly within the last Timeouts::slow_hand_overs_ms().
+  // Whether its DiskMeter has reported a high read latency within the last Timeouts::slow_hand_overs_ms().
   bool reads_slowly = false;
-  // How long its oldest unfinished work has been waiting.
+  // How long its oldest unfinished update or sync has been waiting.
   int64_t wait_ms = 0;
 
-  // Returns whether it has every acknowledged change, and so could become the primary at once.
+  // Returns whether the secondary is on the in-sync list and is current (it follows the stream and has every
+  // acknowledged change), so that it could become the primary at once.
   bool can_take_over() const { return is_in_sync && health == Health::kCurrent; }
 };
 
@@ -38,13 +42,14 @@ struct Member {
   Member(Term& term, const Id& id, std::function<void()> on_change, std::function<bool()> has_spare)
       : replica(id), peer(term, id, std::move(on_change), std::move(has_spare)), probe(term.context.dial, id) {}
 
-  const Id replica;  // This is its id in the volume map, not its voter id.
-  Peer peer;
-  LinkProbe probe;
-  Probation probation;
+  // Its id in the volume map. Views use its voter id instead, which changes whenever its directory is initialized.
+  const Id replica;
+  Peer peer;            // The thread that streams updates to the secondary, or heals it.
+  LinkProbe probe;      // Tests the speed of the network link to it.
+  Probation probation;  // Delays its return to the in-sync list after repeated failures.
 
   // MemberTable::note_changes() maintains these.
-  int64_t in_sync_since_ms = 0;  // It is 0 while the secondary is out of sync.
+  int64_t in_sync_since_ms = 0;  // When it joined the in-sync list, or 0 while it is not on the list.
   bool was_reachable = false;
   uint64_t heal_work = 0;     // The sum of the progress counters of its heal.
   int64_t heal_moved_ms = 0;  // When that sum last changed.
@@ -57,27 +62,28 @@ struct Member {
   int64_t slow_ms = 0;  // When it was last found slow.
 };
 
-// Returns whether work that has been waiting for a disk since `since_ms` has exceeded `limit_ms`. A disk that is merely
-// busy has not failed, so the time counts from `disk_worked_ms` if that is later, up to kWorkingDiskHangs times the
-// limit.
+// Returns whether an operation that started at `since_ms` has waited for a disk for longer than `limit_ms`. A busy disk
+// has not failed, so the wait counts only from `disk_worked_ms`, the last time that the disk completed other requests
+// at a healthy rate. A total wait of more than kWorkingDiskHangs times `limit_ms` always counts as hung.
 bool is_hung(int64_t since_ms, int64_t disk_worked_ms, int64_t limit_ms);
 
-// Returns the element of `voters` that belongs to `replica`, or none.
+// Returns the voter id in `voters` that belongs to `replica`, or a null Id if there is none.
 Id voter_for(const std::vector<Id>& voters, const Id& replica);
 
 // Lists the secondaries of a primary, and determines the health of each one. The table contains a Member for every
-// other data replica in the volume map, in the map's order of preference. The other parts of the Membership base their
-// decisions on it.
+// other data replica in the volume map, in the order of the map, which is also the order of preference for the primary
+// role. The table is a part of the Membership, which decides which secondaries are on the in-sync list.
 //
 // This class has no lock of its own. Its owner, the Membership, calls it only while it holds its lock.
 class MemberTable {
  public:
-  // Each Peer gets a copy of `on_change` and `has_spare`.
+  // Each Peer calls `on_change` when the view may have to change, and calls `has_spare` to learn whether another
+  // secondary responds and has a complete copy.
   MemberTable(Term& term, std::function<void()> on_change, std::function<bool()> has_spare);
 
   std::list<Member>& members() { return members_; }
   const std::list<Member>& members() const { return members_; }
-  // The newest view of this term that a quorum has stored.
+  // The newest view (the set's agreed primary, voters and in-sync list) of this term that a quorum has stored.
   const View& view() const { return view_; }
   void set_view(const View& view) { view_ = view; }
   // The voters that respond to heartbeats.
@@ -87,20 +93,25 @@ class MemberTable {
   // because the secondaries are not to blame for that time.
   void restart_timeouts(int64_t now_ms) { watching_since_ms_ = now_ms; }
 
-  // Adds and removes members to match the map. It does not wait for the threads of a removed member.
+  // Adds and removes members to match `goal`, which lists the replicas in the volume map. The call does not wait for
+  // the threads of a removed member.
   void follow_map(const SetGoal& goal);
   // Asks all peers to stop, and returns all members. Their destructors wait for threads that may need the Membership's
   // lock, so the caller must release that lock before it destroys them.
   std::list<Member> stop_all();
-  // Records that the member has joined or left the view, and reconnects it if its stream or its heal has stalled.
+  // Does two things for `member`, given its state_of(). It records whether the member has joined or left the in-sync
+  // list, and updates its probation. It also drops the member's connection if the stream or the heal has stalled, so
+  // that the Peer reconnects.
   void note_changes(Member& member, const MemberState& state);
 
   MemberState state_of(const Member& member) const;
   // Returns whether the stream has made no progress for so long that the network is suspect.
   bool is_stalled(const FollowerState& follower) const;
-  // Returns whether fewer replicas are in sync and current than the set needs to serve.
+  // Returns whether the primary and the secondaries that can_take_over() are fewer than the set needs to serve.
   bool lacks_minimum() const;
-  // Implements Membership::best_successor().
+  // Returns the voter id of a secondary that can_take_over(), or a null Id if there is none. It prefers one that stays
+  // in the set, is not slow, does not read slowly, and is not provisional (see PeerState). Among those, it prefers one
+  // that has not stepped down because mounts could not reach it, and then the first in the map.
   Id best_successor(const SetGoal& goal) const;
 
  private:

@@ -15,9 +15,9 @@
 namespace voldfs::replica {
 
 // Keeps the view of a primary consistent with the health of its secondaries and with the volume map. The view is the
-// state that the replicas of a set agree on, including which of them are in sync. The Primary owns one Membership for
-// its term (its time as the primary). When the term is over, the Membership closes the CommitTracker, which stops all
-// replies to clients.
+// state that the replicas of a set agree on, including the in-sync list, which names the replicas that every reply
+// waits for. The Primary owns one Membership for its term (its time as the primary). When the term is over, the
+// Membership closes the CommitTracker, which stops all replies to clients.
 //
 // This class provides the thread and the lock, and its parts do the work. At least every kRoleTickMs the thread
 //
@@ -54,16 +54,18 @@ class Membership {
   // one.
   void note_scrubbed();
 
-  // Returns the secondaries in the map's order of preference.
+  // Returns the secondaries in the order of the volume map, which is the order of preference for the primary role.
   std::vector<MemberState> members() const;
-  // Returns the secondary that is best suited to become the primary at once, or none if no secondary could. It prefers
-  // one that stays in the set, is neither slow nor provisional, and has not recently stepped down because mounts could
-  // not reach it. Among those, the map's order decides.
+  // Returns the secondary that is best suited to become the primary at once, or a null Id if no secondary could. It
+  // prefers one that stays in the set, is neither slow nor provisional, and has not recently stepped down because
+  // mounts could not reach it. Among those, the map's order decides.
   Id best_successor() const;
-  // Returns a secondary whose disk is full and that cannot be removed without going below the minimum, or none. That
-  // secondary should become the primary, because there a request that needs space fails with an ordinary error.
+  // Returns a secondary whose disk is full and that cannot be removed without going below the minimum of in-sync
+  // replicas, or a null Id. That secondary should become the primary, because there a request that needs space fails
+  // with an ordinary error.
   Id indispensable_full_member() const;
-  // Has a value if the primary has lost a conflict over an update. The stream is then cut, and the term must end.
+  // Has a value if the primary has lost a conflict over an update. No further update is then replicated, and the term
+  // must end.
   std::optional<LostConflict> lost_conflict() const;
 
  private:

@@ -17,10 +17,10 @@ namespace voldfs::replica {
 // (docs/design/views.md, "Mounts that do not reach the primary"). The replicas may be connected by a separate storage
 // network, so such a failure causes no election, and the set would stay unavailable.
 //
-// A mount that cannot reach the primary asks every replica where the primary is. Such a mount is called a searcher. The
-// Voter of each replica sends report(), which lists its searchers, along with its heartbeats, and passes the reports of
-// the others to take_report(). The primary calls better_reached() regularly. If a secondary would serve more client
-// hosts, the primary calls step_down_for() and hands over its role.
+// A mount (a client) that cannot reach the primary keeps asking every replica which one is the primary. Such a mount is
+// called a searcher. The Voter of each replica sends report(), which lists its searchers, along with its heartbeats,
+// and passes the reports of the others to take_report(). The primary calls better_reached() regularly. If a secondary
+// would serve more client hosts, the primary calls step_down_for() and hands over its role.
 //
 // The Replica owns this object, so it remembers earlier step-downs across terms, and uses them to keep the role from
 // moving back and forth. The class is thread-safe.
@@ -33,7 +33,7 @@ class MountReach {
     size_t hosts = 0;              // The number of different hosts that these mounts run on.
   };
 
-  // `own` lists the mounts that are asking this replica. It must outlive this object.
+  // `own` lists the searchers that reach this replica. It must outlive this object.
   MountReach(PrimarySearches& own, const Timeouts& timeouts) : own_(own), timeouts_(timeouts) {}
 
   // Encodes this replica's report. docs/reference/replica-views.md describes the format.
@@ -45,22 +45,27 @@ class MountReach {
   bool is_searching(const Id& client) const;
   // Returns whether a stored report of another replica lists any searcher.
   bool is_any_searching_elsewhere() const;
-  // Returns whether `voter` has recently stepped down because mounts could not reach it, or is still waiting for one of
-  // those mounts to reach it again. Such a replica is a poor choice for the primary role.
+  // Returns whether the last report of `voter` says that it has stepped down because mounts could not reach it. A
+  // replica reports that for Timeouts::step_down_notice_ms(), and beyond that time until one of those mounts reaches it
+  // again. Such a replica is a poor choice for the primary role.
   bool has_stepped_down(const Id& voter) const;
 
-  // Returns the candidate that the most cut-off hosts reach, provided that they outnumber the hosts that a hand-over
-  // might cut off. Among equals, it prefers one that has not stepped down, and then the first. It returns no value if
-  // the role should stay, which includes the case that the role has moved too often.
+  // Chooses a successor among the voter ids in `candidates`, or returns no value if the role should stay. For each
+  // candidate it counts the client hosts that reach the candidate but not this primary. The highest count wins,
+  // provided that it exceeds the number of hosts that this primary serves, which a hand-over might cut off. Among
+  // equals, it prefers a candidate that has not stepped down, and then the first. After three step-downs in a row, it
+  // returns no value until Timeouts::stable_ms() has passed since the last one.
   //
-  // `heard` maps the client id of each mount that this primary serves to its address. A mount is assumed to reach any
-  // replica if its address is empty, or belongs to one of the volume's `servers`.
+  // `heard` maps the client id of each mount that this primary serves to its address, and is unrelated to the struct
+  // Heard. Mounts on the volume's `servers` are not counted as served, because they use the replicas' own network and
+  // reach every replica. The same goes for an empty address, which the server reports for a mount that uses the unix
+  // socket or has just tested its paths to the other replicas.
   std::optional<Successor> better_reached(std::span<const Id> candidates, const std::map<Id, std::string>& heard,
                                           std::span<const AddressList> servers) const;
   // Records that this replica is stepping down for the mounts in `successor`. The caller performs the hand-over.
   void step_down_for(Successor successor);
-  // Call this when the replica becomes the primary. It forgets the mounts for which the replica last stepped down,
-  // because they will search again if they still cannot reach it.
+  // Call this when the replica becomes the primary. It clears the list of mounts that could not reach this replica when
+  // it last stepped down. Those mounts will search again if they are still cut off.
   void begin_term() { own_.miss({}); }
 
  private:

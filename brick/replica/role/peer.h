@@ -13,7 +13,7 @@
 
 namespace voldfs::replica {
 
-// A snapshot of the progress of a Peer, which is the primary's connection to one secondary.
+// The progress of a Peer (the primary's connection to one secondary), copied at one moment.
 struct PeerState {
   enum class Phase : uint8_t {
     kAway,         // There is no connection, or the secondary does not follow this term.
@@ -30,9 +30,9 @@ struct PeerState {
   };
 
   Id replica;  // The secondary's id in the volume map.
-  Id voter{};  // Its id in views and elections. It is none until the secondary has responded.
+  Id voter{};  // Its id in views and elections. It is null until the secondary has responded.
   Phase phase = Phase::kAway;
-  int64_t phase_began_ms = 0;
+  int64_t phase_began_ms = 0;  // A time of boottime_ms().
   // Whether it needs a heal because its disk had no space for an update.
   bool is_full = false;
   // Whether it responds and has a complete copy, even an outdated one, so that an administrator could promote it.
@@ -42,7 +42,7 @@ struct PeerState {
   bool is_provisional = false;
   // Whether that second heal is due. The secondary gets no stream until it has been healed.
   bool is_second_heal_requested = false;
-  // The checkpoint that it must complete before it may join the replicas in sync.
+  // The checkpoint that it must complete before it may join the in-sync list (the replicas that every reply waits for).
   Position join_checkpoint{};
   // Has a value if it reported, when it last connected, that it has refused an update.
   std::optional<Refusal> refusal{};
@@ -59,8 +59,8 @@ struct PeerState {
 // 2. If the primary's resend buffer still contains all later updates, it streams them until the connection ends.
 // 3. Otherwise it waits until a stored view excludes the secondary, and then heals it by comparing and copying files.
 //
-// The wait in step 3 is necessary because a partly healed copy is inconsistent, and a replica that is in sync could be
-// elected. The Peer never changes the view itself. It only publishes its state, and the Membership acts on that.
+// The wait in step 3 is necessary because a partly healed copy is inconsistent, and a replica on the in-sync list could
+// be elected. The Peer never changes the view itself. It only publishes its state, and the Membership acts on that.
 //
 // The MemberTable creates a Peer for each other data replica, for at most one term. Each has its own thread, so a slow
 // secondary does not delay the stream to another. The public methods may be called on any thread.
@@ -79,12 +79,13 @@ class Peer {
   void wake() { thread_.notify(); }
   // Drops the connection, which aborts a stream or a heal. The thread then connects again.
   void reconnect() { opener_.cut(); }
-  // Ends the stream to a provisional secondary, so that it leaves the replicas in sync and gets its second heal. It
+  // Ends the stream to a provisional secondary, so that it leaves the in-sync list and gets its second heal. It
   // does nothing if the secondary is not provisional.
   void request_second_heal();
   // Returns the TCP byte counts of the current connection.
   Transit transit() { return opener_.transit(); }
-  // A heal normally throttles the clients' writes if it cannot catch up with them. It does not while `is_slow` is set.
+  // A heal normally throttles the clients' writes if it cannot catch up with them. Setting `is_slow` disables that
+  // throttling.
   void set_slow(bool is_slow) { is_slow_ = is_slow; }
   // Asks the thread to exit, and does not wait for it. has_stopped() returns true once the thread has finished.
   void stop();

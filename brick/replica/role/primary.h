@@ -20,24 +20,26 @@ namespace voldfs::replica {
 // Describes why and how a primary gives up its role.
 struct StepDown {
   const char* reason = "";  // A phrase for the log.
-  Id successor{};           // The replica that should take over. If it is none, the election decides.
-  // If true, the stream is cut at once. The successor takes over as after a crash, and runs the unfinished requests
-  // again. If false, those requests finish on this replica first.
+  Id successor{};           // The replica that should take over. If the Id is null, the election decides.
+  // If true, the stream of updates is cut at once, so that no further change is replicated, and the successor takes
+  // over as after a crash. If false, the running requests first finish on this replica, and their changes are
+  // replicated. In both cases replies are blocked, and the clients resend their unanswered requests to the successor.
   bool is_abrupt = false;
 };
 
 // The primary role of a replica, for one term (the time from its election until it steps down or is deposed). It runs
 // an ordinary BrickServer on top of a RecordingDisk, which turns every change to the files into an update for the
 // secondaries. The server knows about replication only through the ReplicaSet interface, which this class implements.
-// Most importantly, await_commit() holds back a reply until all replicas in sync have applied the preceding updates.
+// Most importantly, await_commit() holds back a reply until all replicas on the view's in-sync list have applied the
+// preceding updates.
 //
-// The Primary also owns the Membership, which decides which secondaries are in sync, the Verifier, which compares the
-// copies in the background, and the DamageResponse. A new Primary is created for each term, so that none of their state
-// can leak into a later term.
+// The Primary also owns the Membership, which decides which secondaries are on that list, the Verifier, which compares
+// the copies in the background, and the DamageResponse, which handles unreadable or differing copies. A new Primary is
+// created for each term, so that none of their state can leak into a later term.
 //
-// The thread of the RoleSwitch creates the Primary and calls start(). It then polls due_step_down(), and finally calls
-// drain(), stop_server() and stop() in this order. The other methods may be called on any thread, unless their comments
-// say otherwise.
+// The thread of the RoleSwitch creates the Primary and calls start(). It then polls the two step_down_if methods and
+// due_step_down(), and finally calls drain(), stop_server() and stop() in this order. The other methods may be called
+// on any thread, unless their comments say otherwise.
 class Primary final : public server::ReplicaSet {
  public:
   // `elected` is the view with which this replica has won the election. `context` must outlive this object.
@@ -52,29 +54,36 @@ class Primary final : public server::ReplicaSet {
   Explained<server::BrickServer*> start(server::BrickServerOptions options, int64_t elected_ms);
   // Prevents all further replies to clients in this term. It cannot be undone.
   void block_replies() { term_.commits.close(); }
-  // Stops serving, and waits up to Timeouts::silence_ms for the secondaries to apply the remaining updates. An abrupt
-  // step-down does not wait for running requests, because they may hang on this replica's disk.
+  // Blocks replies, stops the brick server, and waits up to Timeouts::silence_ms for the secondaries to apply the
+  // remaining updates. An abrupt step-down cuts the stream instead of stopping the server, because the running requests
+  // may hang on this replica's disk.
   void drain(const StepDown& step_down);
+  // Stops the brick server and waits for its running requests, unless drain() has already done so.
   void stop_server() { with_server(&server::BrickServer::stop); }
   // Stops all threads and destroys the server. After it returns, this object does not change the files any more.
   void stop();
 
-  // Requests a step-down if the mounts have reached a secondary better than this replica for Timeouts::cut_off_ms()
-  // (see MountReach). Call it every kRoleTickMs, on the thread that called start().
+  // Requests a step-down if clients have been able to reach a secondary but not this replica for
+  // Timeouts::cut_off_ms(), and their hosts outnumber the hosts that this replica serves (see MountReach). Call it
+  // every kRoleTickMs, on the thread that called start().
   void step_down_if_cut_off();
   // Requests a step-down if this replica's disk reads slowly and no secondary's disk has recently done so. Call it
   // together with step_down_if_cut_off().
   void step_down_if_slow_to_read();
-  // Returns why the term must end, or no value if it should continue. Besides a requested step-down, the reasons
-  // include a lost term, a failed disk, a full secondary, and the return of the preferred replica.
+  // Returns why the term must end, or no value if it should continue. The main reasons are these:
+  //
+  // - A step-down was requested, the volume is stopping, or the Voter no longer names this replica as the primary.
+  // - This replica's disk has failed, or this replica is leaving the set.
+  // - A secondary that the set needs has a full disk. As the primary, it can fail requests with an ordinary error.
+  // - The preferred replica, which is the first in the volume map, has been in sync for Timeouts::stable_ms().
   std::optional<StepDown> due_step_down() const;
   // Blocks replies, and wakes the RoleSwitch so that it ends the term. Only the first request is recorded.
   void request_step_down(const StepDown& step_down);
-  // Returns the secondary that is best suited to take over at once, or none if no secondary could.
+  // Returns the secondary that is best suited to take over at once, or a null Id if no secondary could.
   Id best_successor() const { return membership_.best_successor(); }
 
   uint64_t term() const { return term_.first_view.term; }
-  // Returns whether the Sequencer has reported a failure of this replica's disk.
+  // Returns whether the Sequencer, which records the changes, has seen this replica's disk fail during this term.
   bool has_failed() const { return term_.sequencer.has_failed(); }
   // Returns the position in the stream of updates at which this term starts.
   Position first_position() const { return first_position_; }
@@ -84,7 +93,8 @@ class Primary final : public server::ReplicaSet {
   // Calls `use` with the brick server, which cannot be destroyed during the call. Does nothing if there is no server.
   void with_server(const std::function<void(server::BrickServer&)>& use) const;
 
-  // These methods implement server::ReplicaSet for the threads of the brick server.
+  // These methods implement server::ReplicaSet for the threads of the brick server. They are documented in
+  // brick/server/state/replica_set.h.
   bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<StreamPosition> position_to_read(const InodeKey& inode) override;
@@ -99,8 +109,8 @@ class Primary final : public server::ReplicaSet {
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:
-  // Returns the secondary that the mounts reach better, if there is one. If `assumes_all_follow` is set, it assumes
-  // that every mount that this primary serves can also reach that secondary.
+  // Returns a secondary that would serve more client hosts than this replica, if there is one. If `assumes_all_follow`
+  // is set, it assumes that every client of this primary could reconnect to that secondary.
   std::optional<MountReach::Successor> better_reached(bool assumes_all_follow) const;
   void disk_failed();
   // Cuts the stream and requests a step-down. The cut keeps the error of a failed request from being replicated, so the
@@ -119,7 +129,8 @@ class Primary final : public server::ReplicaSet {
   Verifier verifier_;
   BackgroundThread checkpoint_thread_;
   bool has_stopped_ = false;
-  // The first and the last of the consecutive checks in which step_down_if_cut_off() found this replica cut off.
+  // The times of the first and the last of the consecutive checks in which step_down_if_cut_off() found this replica
+  // cut off.
   int64_t cut_off_since_ms_ = 0, cut_off_seen_ms_ = 0;
   // Whether stop() must declare this copy inexact, so that the next primary heals it.
   std::atomic<bool> demands_heal_{false};

@@ -7,8 +7,8 @@
 
 namespace voldfs::replica {
 
-// Keeps a secondary that fails again and again from rejoining the view at once, because each failure stalls the clients
-// until the secondary is removed.
+// Keeps a secondary that fails again and again from rejoining the view's in-sync list at once, because each failure
+// stalls the clients until the secondary is removed.
 //
 // The first kRemovalsWithoutProbation removals have no consequence. After that, the secondary must follow the stream
 // for duration_ms() before it may rejoin, and that time doubles with each further removal. Every Member has one

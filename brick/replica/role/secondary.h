@@ -31,7 +31,8 @@ class Secondary {
   // Call this when the voter's state has changed. It shuts the writer down if the replica has promised a newer term.
   void wake();
 
-  // Asks the primary to remove this replica from the replicas in sync, and declines all further links from a primary.
+  // Asks the primary to remove this replica from the view's in-sync list, and declines all further links from a
+  // primary.
   void announce_stop() { follower_.announce_stop(); }
   // Returns whether a primary is streaming to this replica or healing it.
   bool has_link() const;

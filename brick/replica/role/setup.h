@@ -6,7 +6,7 @@
 // These functions turn a directory into a replica, or a replica back into a plain (unreplicated) brick. voldbrick calls
 // them before it starts to serve, and `voldctl brick init` calls init_replica(). No process may serve the directory at
 // the same time. The file brick.json, which says whether the directory is a replica, is written after the state that it
-// refers to, so each function can be run again after a crash. Errors are sentences for the administrator.
+// refers to, so each function can be run again after a crash. Errors are messages for the administrator.
 namespace voldfs::replica {
 
 // The directory in .voldfs that contains the replica's own state, such as its journal and its view.

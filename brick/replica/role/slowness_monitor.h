@@ -5,7 +5,7 @@
 namespace voldfs::replica {
 
 // Finds the replicas whose disk or network link slows the whole set down (docs/design/replication.md, "Slow replicas").
-// Every reply waits for all replicas that are in sync, so the slowest one determines the speed of the set.
+// Every reply waits for all replicas on the view's in-sync list, so the slowest one determines the speed of the set.
 //
 // The monitor feeds a LagTracker for each replica, including the primary. It records its findings about a secondary in
 // the Member, and the ViewProposer removes that secondary if the set can do without it. It returns its findings about
@@ -17,7 +17,7 @@ class SlownessMonitor {
   // Both arguments must outlive this object.
   SlownessMonitor(Term& term, MemberTable& table) : term_(term), table_(table), timeouts_(term.context.timeouts) {}
 
-  // Samples the load of every replica's disk. It also enables prefetching while the disk of any replica in sync shows
+  // Samples the load of every replica's disk. It also enables prefetching while the disk of any in-sync replica shows
   // seek latency.
   void watch_disks();
   // Samples how far each replica lags, and updates the slowness of the secondaries. Returns the slowness of the

@@ -7,10 +7,10 @@
 
 namespace voldfs::replica {
 
-// Runs the background comparisons of a primary, other than the full verification. Each call of step() does the first
-// of these that is due:
+// Runs the background comparisons of a primary, other than the full verification. A sweep is a comparison of the
+// metadata of all inodes. Each call of step() does the first of these that is due:
 //
-// 1. It compares the inodes that are suspected or marked.
+// 1. It compares the inodes that are suspected of damage or have a damage mark.
 // 2. It compares a slice of the sweep that a replica needs after its start or on request (see SweepSchedule).
 // 3. It compares a slice of the daily sweep, which also reads the data of files that have no stored digest. The daily
 //    sweep waits while a verification is running.
@@ -26,11 +26,11 @@ class Sweeper {
   Explained<SweepStep> step(bool with_marked);
   // Ends the sweep's job in the pacer. Call it when no step follows at once.
   void pause() { job_.reset(); }
-  // Call this when the participants have changed. The sweep then extends to the inodes that have been created since it
-  // started.
+  // Call this when the replicas that take part have changed. The sweep then extends to the inodes that have been
+  // created since it started.
   void reset_limit() { limit_ = {}; }
 
-  // A sentence about the first inode that the sweep has skipped because of an error. It is empty if there is none.
+  // The error message for the first inode that the sweep has skipped because of an error. It is empty if there is none.
   const std::string& skipped() const { return skipped_; }
   void clear_skipped() { skipped_.clear(); }
 
@@ -38,7 +38,8 @@ class Sweeper {
   Result<SweepStep> step(ComparisonGroup& group, bool with_marked);
   Result<void> sweep(ComparisonGroup& group, const SweepSchedule::Due& due, uint64_t keys_left);
   Result<void> sweep_daily(ComparisonGroup& group);
-  // `pass` is as in WalkSlice::Plan. `done` is the progress to report, from 0 to 1.
+  // `pass` selects the stored progress to update, and is null for a metadata sweep. `done` is the progress to report,
+  // from 0 to 1.
   Result<void> sweep_slice(ComparisonGroup& group, Depth depth, WalkCursor from, InodeKey limit, Pass Passes::*pass,
                            double done);
 
@@ -47,8 +48,8 @@ class Sweeper {
   VerifierState& state_;
   SweepSchedule& schedule_;
   std::optional<Pacer::Job> job_;
-  // The key at which the sweep ends, or none if no sweep is under way. Later inodes need no sweep, because they were
-  // created after the processes of the participants had started.
+  // The key at which the sweep ends, or a null key if no sweep is under way. Later inodes need no sweep, because they
+  // were created after the processes of the participants had started.
   InodeKey limit_;
   std::string skipped_;
 };

@@ -21,12 +21,12 @@ inline constexpr const char* kOutvotedReason =
 struct Refusal {
   // The secondary's position in the stream. It has refused the record that follows.
   Position position;
-  // Whether there is proof that the secondary is right. Either the primary has lost the inode that conflicts with the
-  // update, or a stored digest confirms the secondary's copy.
+  // Whether there is proof that the secondary is right. Either the inode that conflicts with the update has vanished
+  // from the primary's disk, or a stored digest confirms the secondary's copy.
   bool is_proven = false;
 };
 
-// What one secondary in sync has done with the update. Applying the update is a vote for the primary.
+// What one in-sync secondary has done with the update. Applying the update is a vote for the primary.
 struct ConflictVote {
   Id voter;
   std::optional<Refusal> refusal{};

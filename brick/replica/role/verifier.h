@@ -13,7 +13,7 @@ namespace voldfs::replica {
 // time as the primary). The Verifier's thread decides what to compare next:
 //
 // - Inodes that were passed to suspect() are compared soon. Inodes that are marked as damaged on some replica are
-//   compared whenever the replicas in sync change (see Sweeper).
+//   compared whenever the in-sync list changes (see Sweeper).
 // - A sweep compares all metadata after a replica has started, on request, and once a day (see Sweeper).
 // - A verification compares all data every month and on request (see FullVerification). A requested verification gets
 //   its first time slice at once. After that it runs whenever there is nothing else to do.
@@ -29,8 +29,8 @@ class Verifier {
   Verifier(const Verifier&) = delete;
   Verifier& operator=(const Verifier&) = delete;
 
-  // Starts a verification. `source` is the replica whose copy wins where there is no majority, or none. Returns false
-  // if a verification is running already.
+  // Starts a verification. `source` is the replica whose copy wins where there is no majority, or a null Id. Returns
+  // false if a verification is running already.
   bool request(const Id& source) { return verification_.request(source); }
   VerificationStatus status() const { return state_.status(); }
   // Requests a comparison of the inode's copies. The inode is suspected until the comparison has been attempted.
@@ -40,7 +40,7 @@ class Verifier {
   void request_sweep();
   // Returns whether the voter has been swept since its process started, and knows of no damage.
   bool has_found_intact(const Id& voter) const;
-  // Returns whether the marked inodes have been compared with the replicas that are in sync now, and that comparison
+  // Returns whether the marked inodes have been compared with the present in-sync replicas, and that comparison
   // has not started a repair.
   bool has_no_repair_due() const;
   // Returns whether all the comparisons and repairs that are possible at present have been done.

@@ -56,7 +56,8 @@ class VerifierState {
   VerifierState(std::atomic<bool>& needs_comparison, std::function<void()> wake)
       : needs_comparison_(needs_comparison), wake_(std::move(wake)) {}
 
-  // These implement the methods of Verifier that have the same names. `now` is current_participants().
+  // The Verifier's methods of the same names forward to these, and verifier.h documents them. `now` is the result of
+  // current_participants(). The last three return false if the Sweeper's last step had other participants.
   VerificationStatus status() const;
   void suspect(const InodeKey& key);
   bool is_suspected(const InodeKey& key) const;
@@ -67,7 +68,8 @@ class VerifierState {
 
   // Marks a verification as running. Returns false if one is running already.
   bool claim_verification();
-  // Asks the thread for the first slice of the claimed verification. Call it after the pass has been stored.
+  // Asks the thread for the first slice of the claimed verification. Call it after the Pass, which records the
+  // verification's progress, has been stored.
   void request_verification();
   // Publishes the progress of a verification that starts or resumes, and drops the findings of the previous one.
   void begin_verification(std::shared_ptr<const VerifyProgress> progress);
@@ -81,7 +83,8 @@ class VerifierState {
   // Returns whether a suspected inode or a requested verification is waiting. Either one interrupts a walk.
   bool has_urgent_request() const;
 
-  // Records that nothing can be compared. It drops the suspected inodes, and `intact` counts as intact.
+  // Records that nothing can be compared. It drops the suspected inodes, and records the voters in `intact` as
+  // undamaged.
   void skip_comparison(std::vector<Id> intact);
   // Records the voters that a survey has found intact, and returns the suspected inodes.
   std::set<InodeKey> note_survey(const std::vector<Id>& intact);
@@ -93,7 +96,7 @@ class VerifierState {
   void end_sweep_step(const Explained<SweepStep>& step, const std::optional<std::string>& sweep_error,
                       const Participants& participants);
 
-  // Whether a heal or a handover has been started to repair a copy. These two methods take no lock.
+  // Whether a heal or a hand-over has been started to repair a copy. These two methods take no lock.
   bool awaits_repair() const { return awaits_repair_.load(); }
   void set_awaits_repair(bool awaits_repair) { awaits_repair_ = awaits_repair; }
 

@@ -7,9 +7,9 @@
 #include "brick/replica/view/view.h"
 
 // These functions compute the next view that a primary should propose. A view is the state that the replicas of a set
-// agree on. It names the primary, the voters, the replicas that are in sync, and how many must be in sync for the set
-// to serve. The primary moves the view step by step toward the volume map, so creating a set, replacing a replica and
-// recovering from a failure are all the same procedure.
+// agree on. It names the primary, the voters, the in-sync replicas (those that every reply waits for), and how many
+// must be in sync for the set to serve. The primary moves the view step by step toward the volume map, so creating a
+// set, replacing a replica and recovering from a failure are all the same procedure.
 //
 // The functions are pure, so they can be tested without a cluster. The ViewProposer collects their input, and proposes
 // the result.
@@ -50,9 +50,9 @@ struct SetFacts {
   bool is_primary_damaged = false;
 };
 
-// Returns the view that should follow `stored`, or `stored` itself if nothing has to change. It adds current
-// secondaries, and removes those that need a heal. It removes a failed one only if the minimum remains in sync. A
-// leaving replica loses its vote once the set can do without it.
+// Returns the view that should follow `stored`, or `stored` itself if nothing has to change. It adds the secondaries
+// with Health::kCurrent to the in-sync list, and removes those that need a heal. It removes a failed one only if the
+// list keeps its minimum size. A leaving replica loses its vote once the set can do without it.
 View plan_view(const View& stored, const SetGoal& goal, const SetFacts& facts);
 
 // Returns whether every data replica that stays in the set is in sync.

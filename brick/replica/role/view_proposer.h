@@ -8,12 +8,12 @@
 
 namespace voldfs::replica {
 
-// Decides which secondaries join and leave the replicas in sync, and proposes the resulting views to the Voter
-// (docs/design/views.md). A view is the state that the replicas of a set agree on, and takes effect once a quorum has
-// stored it. The proposer runs on the primary. It collects the facts about the secondaries, and plan_view() computes
-// the view from them.
+// Decides which secondaries join and leave the in-sync list (the replicas that every reply waits for), and proposes the
+// resulting views to the Voter (docs/design/views.md). A view is the state that the replicas of a set agree on, and
+// takes effect once a quorum has stored it. The proposer runs on the primary. It collects the facts about the
+// secondaries, and plan_view() computes the view from them.
 //
-// A replica in sync must have every acknowledged change. The proposer therefore makes replies wait for a secondary
+// A replica on that list must have every acknowledged change. The proposer therefore makes replies wait for a secondary
 // before it proposes to add it, and lets them wait for a leaving secondary until a quorum has stored the view without
 // it.
 //
@@ -33,8 +33,9 @@ class ViewProposer {
   // REQUIRES: The primary has its lease, and no view is being proposed.
   bool step(const SetGoal& goal);
 
-  // These implement the methods of Membership that have the same names.
+  // Requests a view with a lower minimum of in-sync replicas.
   void lower_minimum(uint32_t min_in_sync) { lowered_minimum_ = min_in_sync; }
+  // Returns a secondary whose disk is full and that the set needs for that minimum, or a null Id.
   const Id& indispensable_full_member() const { return full_member_; }
 
  private:

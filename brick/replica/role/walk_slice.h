@@ -11,8 +11,8 @@ namespace voldfs::replica {
 
 // Controls one slice of a walk, which is a comparison of all inodes on the replicas in the order of their keys. A walk
 // can take days, so it is divided into slices of limited duration, between which the primary starts repairs and does
-// more urgent work. The slice throttles the ComparisonGroup, decides when to stop, and makes all replicas store the
-// position, so that another primary can resume the walk.
+// more urgent work. The slice throttles the ComparisonGroup, decides when to stop, and makes all replicas store how far
+// the walk has come, so that another primary can resume the walk.
 //
 // BatchComparer::walk() creates a WalkSlice on the stack. Until is_over() returns true, it passes scope() to verify(),
 // marks the copies that differ, and calls advance(). The class is not thread-safe.
@@ -25,7 +25,8 @@ class WalkSlice {
     // The slice starts at `from`. The whole walk ends before the key `limit`.
     WalkCursor from{};
     InodeKey limit{};
-    // Selects the stored pass that the slice belongs to. It is null for a metadata sweep, which has no Pass.
+    // Selects the Pass (the stored progress of a walk) that the slice updates. It is null for a metadata sweep, which
+    // has no Pass.
     Pass Passes::*pass = nullptr;
     // After this time, the slice ends as soon as the current inode is finished.
     int64_t length_ms = 0;

@@ -56,14 +56,15 @@ class ComparisonGroup {
   const std::vector<Id>& voters() const { return voters_; }
   // Returns whether all replicas run a release that can mark damaged copies and collect evidence.
   bool supports_repair() const { return do_all_know(kLinkRepair); }
-  // Returns whether all replicas run a release that stores passes and supports read_names().
+  // Returns whether all replicas run a release that stores the progress of comparisons (see Pass) and supports
+  // read_names().
   bool supports_passes() const { return do_all_know(kLinkPasses); }
   ChangeLog& own_changes() const { return own_changes_; }
   // Replaces the throttling, and returns the previous setting.
   Pacing set_pacing(Pacing pacing) { return std::exchange(pacing_, std::move(pacing)); }
   // Pauses if the throttling requires it. Call it for disk reads that the primary makes outside of this class.
   void rest();
-  // Turns an error from any method of this class into a sentence for the administrator.
+  // Turns an error from any method of this class into a message for the administrator.
   std::string explain_failure(Error error) const;
 
   // Makes the replicas with the number `first` or higher compute the digests of `probes`. The result has an element for

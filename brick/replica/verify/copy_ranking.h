@@ -54,8 +54,8 @@ struct Difference {
 // The criteria by which one group of equal copies beats another, in order of priority. The first criterion on which two
 // groups differ decides.
 enum class Criterion : uint8_t {
-  // At least one copy is not marked as damaged. In addition, no stored digest contradicts the group's content, unless
-  // another one confirms it.
+  // At least one copy is free of damage marks. In addition, if a stored digest contradicts the group's content, another
+  // one confirms it.
   kNotKnownDamaged,
   // At least one copy was not modified out of band, that is, by another program directly in the brick. This comes
   // before the votes, because that program may have made the same change on several bricks.
@@ -76,7 +76,8 @@ enum class Criterion : uint8_t {
 
 // Returns the damage mark that each copy should get, in the order of `voters`. Intact copies get Mark::kNone. If no
 // copy wins in every part of the inode, all readable copies get Mark::kTied. `source` is the replica that the
-// administrator has chosen to win a tie, or none. Only tests pass `ignored`, to show that each criterion is needed.
+// administrator has chosen to win a tie, or a null Id. Only tests pass `ignored`, to show that each criterion is
+// needed.
 std::vector<Mark> rank_copies(const Difference& difference, std::span<const Id> voters, const Id& source,
                               Criterion ignored = Criterion::kCount);
 

@@ -15,7 +15,7 @@ namespace voldfs::replica {
 // listed.
 //
 // Fails with ERANGE or EBADMSG if the change log cannot tell which names have changed, and with ECANCELED if a replica
-// has left the stream. REQUIRES: group.supports_passes()
+// has stopped following the stream of updates. REQUIRES: group.supports_passes()
 Result<std::vector<Reading>> read_quiet_names(ComparisonGroup& group, HealHost& host, const Probe& probe);
 
 }  // namespace voldfs::replica

@@ -43,8 +43,8 @@ struct Reading {
 
   uint64_t digest = kAbsent;
   // For entries, this is a count that ranks differing directories. An entry adds 2, or 1 if its inode is withheld, or 0
-  // if its inode has no key (the id that all replicas share). With kAbsent, it is 1 if the inode is still in the index
-  // or has a damage mark, and 0 if the inode was removed normally.
+  // if its inode has no key (the id that all replicas share). With kAbsent, it is 1 if the inode is still in the inode
+  // index or has a damage mark, and 0 if the inode was removed normally.
   uint64_t weight = 0;
   // For a directory, this is the digest without what changes when another program creates a file in it: the mtime, and
   // the entries that have no key. It is 0 if the replica lacks kLinkOutOfBand.

@@ -44,7 +44,7 @@ struct Pass {
   uint64_t inodes = 0, bytes = 0;
   // The number of replicas that take part.
   uint64_t copies = 0;
-  // The replica whose copy wins a tie, or none.
+  // The replica whose copy wins a tie, or a null Id.
   Id source{};
 
   bool is_running() const { return next.key != kEndOfKeys; }
