@@ -14,8 +14,9 @@
 // ECANCELED if the callback of `steps` asks them to stop.
 namespace voldfs::dht {
 
-// One partial tree for each of two snapshots. Together they contain everything at or below one path that may differ,
-// and the directories that lead to it. They may also contain unchanged objects. The trees guarantee the following:
+// One partial tree (a subset of the directory tree) for each of two snapshots. The comparison covers one path and
+// everything below it. Together the trees contain whatever may differ there, and the directories that lead to those
+// objects. They may also contain unchanged objects. The trees guarantee the following:
 //
 // - A name that is in neither tree is the same in both snapshots.
 // - An object (a file or directory) that is in neither tree is unchanged.
@@ -43,9 +44,9 @@ enum class OtherLinks : uint8_t {
 };
 
 // Returns the trees for the whole volume. The bricks (the processes that store the volume) report which ids and names
-// have changed, so the cost is proportional to the number of changes, plus the size of the directories whose layout a
-// rebalance has changed. The function walks the volume only if it needs a name of a changed file and no brick knows
-// one.
+// have changed, so the cost is proportional to the number of changes, plus the size of the directories whose layout
+// (the assignment of names to bricks) a rebalance has changed. The function walks the volume only if it needs a name of
+// a changed file and no brick knows one.
 Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, ProgressCounter& steps,
                                        OtherLinks other_links = OtherLinks::kOneName);
 
@@ -54,7 +55,7 @@ Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, ProgressCounter
 struct ComparedPath {
   // The absolute path within the volume, with symbolic links resolved, and its last component.
   std::string path{}, last_name{};
-  // The same as ChangedTrees::parent_dir.
+  // The id of the directory that contains `last_name`, in the newer snapshot.
   Id parent_dir{};
   // Each is empty if the path does not exist in that snapshot.
   MaybeObject older{}, newer{};

@@ -42,7 +42,8 @@ using DiffProgress = std::function<void(uint64_t done, uint64_t total)>;
 //   restore, it is not listed at all.
 //
 // Open `volume` with open_for_snapshots(). `progress` may be empty. The call blocks. It fails with a message for the
-// administrator if `older` is the newer snapshot, if either one is deleted or broken, or if a brick is offline.
+// administrator if `older` was taken after `newer`, if either snapshot is deleted or broken (some of its saved data is
+// lost), or if a brick (a process that stores a part of the volume) is offline.
 Explained<std::vector<Difference>> diff_snapshots(Volume& volume, const Snapshot& older, const Snapshot& newer,
                                                   const DiffProgress& progress = {});
 

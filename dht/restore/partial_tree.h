@@ -11,7 +11,7 @@ namespace voldfs::dht {
 
 // Identifies a directory entry by the id of its directory and its name in that directory.
 struct TreeName {
-  // The null id marks the top entry of the tree, whose directory is not part of the tree.
+  // This is the null id for the top entry of a tree, because that entry's directory is not part of the tree.
   Id dir{};
   std::string name{};
 

@@ -14,10 +14,10 @@
 // This is the implementation of `voldctl snapshot restore`, which calls preview_restore(), asks the user for
 // confirmation, and then calls restore_snapshot().
 //
-// A restore first takes a snapshot of the current state, the "undo snapshot". That gives it a stable view to compare
-// with, and lets the user undo the restore. It then changes only what differs, mostly through the same operations as
-// any other client, so the volume can stay mounted. Every step leaves a valid tree, which is why an interrupted restore
-// needs no journal and can simply be run again.
+// A restore first takes a snapshot of the current state, the "undo snapshot". That snapshot gives the restore a stable
+// state to compare with, and lets the user undo the restore. The restore then changes only what differs, mostly through
+// the same operations as any other client, so the volume can stay mounted. Every step leaves a valid tree, which is why
+// an interrupted restore needs no journal and can simply be run again.
 namespace voldfs::dht {
 
 enum class RestorePhase : uint8_t {
@@ -55,7 +55,8 @@ struct RestorePreview {
 struct RestoreOptions {
   // The path to restore, relative to the root of the volume. It is removed if it does not exist in the snapshot.
   std::string path = "/";
-  // The name for the undo snapshot. It is required even if that snapshot is not kept, and must not be in use.
+  // The name for the undo snapshot. It is required even if that snapshot is not kept, and no existing snapshot may have
+  // it.
   std::string undo_name{};
   // If false, the undo snapshot is deleted before the first change. That saves the space for the data that the restore
   // overwrites or removes, but the restore cannot be undone.
@@ -76,7 +77,7 @@ struct MissingQuota {
 // Describes what a successful restore has done.
 struct RestoreReport {
   RestorePreview preview{};
-  // Restoring `preview.path` from this snapshot undoes the restore. It is empty if nothing differed, or if
+  // Restoring `preview.path` from this snapshot undoes the restore. The member is empty if nothing differed, or if
   // `preview.keeps_undo` is false.
   std::optional<Snapshot> undo{};
   // The number of directory entries that were created and removed.
@@ -85,7 +86,8 @@ struct RestoreReport {
   // into the tree instead of being copied. The member is named after its key in the JSON output.
   uint64_t files_revived = 0;
   uint64_t copied_bytes = 0;
-  // The paths of the directories with a quota that the restore has removed. A quota disappears with its directory.
+  // The paths of the directories that the restore has removed and that had a quota. A quota disappears with its
+  // directory.
   std::vector<std::string> ended_quotas{};
   // The quotas of directories that this restore or an earlier one has recreated. Only the management daemon (voldmgmt)
   // can set a quota, so the caller must ask it to set these.
@@ -100,8 +102,9 @@ struct RestoreReport {
 // deletes the undo snapshot again. If only the undo snapshot does not fit, the restore proceeds without it, and the
 // preview in the report says so.
 //
-// `volume` must have been opened by open_for_snapshots() with the servers' key, and all of its bricks must be online.
-// The call blocks. An error is a complete message for the administrator.
+// `volume` must have been opened by open_for_snapshots() with the servers' key (a secret that ordinary clients never
+// receive), and all of its bricks (the processes that store it) must be online. The call blocks. An error is a complete
+// message for the administrator.
 Explained<RestoreReport> restore_snapshot(Volume& volume, const Snapshot& snapshot, const RestoreOptions& options);
 
 // Performs the comparison and all checks of restore_snapshot(), and returns what the restore would change. It changes

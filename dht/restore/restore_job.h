@@ -16,8 +16,9 @@
 // in the newer snapshot, usually the one with the same id (see TreeMatch).
 //
 // The volume is stored on bricks (storage directories, each served by a process). Before a brick changes something that
-// a snapshot needs, it saves the old state in small files called "records". When such a file is deleted, the brick
-// retains its inode, and a restore can "undelete" the file by linking that inode back into the tree.
+// a snapshot needs, it saves the old state in small files called "records". When a user deletes a file that a snapshot
+// contains, the brick retains its inode, and a restore can "undelete" the file by linking that inode back into the
+// tree.
 namespace voldfs::dht {
 
 // The prefix of the temporary names that a restore creates. Only an interrupted restore leaves such names behind.
@@ -30,15 +31,15 @@ struct FilePlan {
   // A deleted file whose inode a brick still retains.
   struct RetainedFile {
     SubvolumeId brick = 0;
-    // The brick's description of the inode. If `inode.layer` is 0, no brick has described it, and the values are a
-    // conservative guess.
+    // The brick's description of the inode. `inode.layer` is the number of the snapshot for which the inode is
+    // retained. If that is 0, no brick has described it, and the values are a conservative guess.
     wire::RemovedFile inode{};
     // An upper bound on the data that differs from the older snapshot. It is computed only for a file that a rebalance
     // has moved to `brick`, because no brick can report the changed ranges of such a file.
     uint64_t differing_bytes = UINT64_MAX;
   };
   // The files whose counterparts must be written to, and not merely truncated. The value is the total size in bytes of
-  // the chunks that differ, up to the length of the shorter file.
+  // the chunks (blocks of kSnapshotChunkBytes) that differ, up to the length of the shorter file.
   std::unordered_map<Id, uint64_t> rewritten{};
   // The files that are expected to be undeleted.
   std::unordered_map<Id, RetainedFile> retained{};
@@ -72,7 +73,7 @@ struct RestoreJob {
 
   // Returns true if the brick is being removed from the volume, so that the restore must not place files on it.
   bool is_leaving(SubvolumeId brick) const;
-  // Returns the words for a brick in a message, such as "brick server1:/data".
+  // Returns the brick's name for a message, such as "brick server1:/data".
   std::string describe_brick(SubvolumeId brick) const;
   // Returns the error message for a request to `brick` that has failed with `error`.
   tl::unexpected<std::string> brick_error(SubvolumeId brick, Error error) const;
@@ -93,14 +94,14 @@ struct RestoreJob {
 // Compares the snapshots at and below `path`, and sets `job.trees`, `job.match` and `job.files`. An empty `path` means
 // the whole volume.
 Explained<void> plan_restore(RestoreJob& job, const std::optional<ComparedPath>& path);
-// Returns the bricks that may retain the inode of a deleted file, except for those that are being removed. There can be
-// several, because a rebalance may have moved the file before it was deleted.
+// Returns the bricks that may retain the inode of a deleted file, except for bricks that are being removed from the
+// volume. There can be several, because a rebalance may have moved the file before it was deleted.
 std::vector<SubvolumeId> bricks_for_undelete(const RestoreJob& job, const Id& file);
 
 // Checks of the files to change (preconditions.cc).
 
 // Fails if a file that the restore would change is open for writing. It retries for about a second first, because a
-// mount reports a close with a short delay.
+// client reports a close with a short delay.
 Explained<void> check_no_writers(const RestoreJob& job);
 // Fails if a file or directory that the restore would change is immutable or append-only (see chattr(1)).
 Explained<void> check_not_protected(const RestoreJob& job);
@@ -108,7 +109,7 @@ Explained<void> check_not_protected(const RestoreJob& job);
 // The check of disk space (space_check.cc).
 
 struct SpaceCheckResult {
-  // A sentence that says where disk space or inodes are insufficient. It is empty if the restore fits.
+  // An error message that says where disk space or inodes are insufficient. It is empty if the restore fits.
   std::string shortage{};
   // If the restore fits, this is the value for FilePlan::trimmed that the check has assumed.
   std::unordered_map<Id, wire::TrimRequest> trimmed{};
@@ -116,9 +117,9 @@ struct SpaceCheckResult {
 // Estimates whether the restore fits on the bricks. A shortage is reported in the result, and an error means that the
 // check could not be completed.
 //
-// Pass null for `recent` if the newer snapshot is kept for undoing the restore. If it will be deleted, pass the pair of
-// its predecessor and the newer snapshot. The restore then needs less space, because the bricks do not save again what
-// they have already saved for the predecessor.
+// Pass null for `recent` if the newer snapshot is kept for undoing the restore. If it will be deleted, pass the pair
+// that consists of its predecessor (the last snapshot before it) and the newer snapshot. The restore then needs less
+// space, because the bricks do not save again what they have already saved for the predecessor.
 Explained<SpaceCheckResult> check_restore_space(const RestoreJob& job, const SnapshotPair* recent);
 
 // Quotas (restore_quotas.cc).
@@ -126,7 +127,8 @@ Explained<SpaceCheckResult> check_restore_space(const RestoreJob& job, const Sna
 // Fails if the result of the restore would exceed a quota. The check is skipped if the temporary names of an
 // interrupted restore are found, because that restore has passed the check and must be able to finish.
 Explained<void> check_restore_quotas(const RestoreJob& job);
-// Sets `ended_quotas` and `missing_quotas` in `job.report`.
+// Finds the quotas that disappear with removed directories, and those that must be set again on recreated ones. Stores
+// them in `ended_quotas` and `missing_quotas` of `job.report`.
 Result<void> report_quota_changes(const RestoreJob& job);
 
 // Writing the tree (tree_writer.cc).

@@ -24,12 +24,14 @@ struct RestoredPath {
   // file name.
   static Explained<RestoredPath> parse(const std::string& path);
 
-  // Walks the path in the newer snapshot of `pair`, as a mount would, and returns the object that it refers to in each
-  // snapshot. The result is empty if the path refers to the root of the volume. The call blocks.
+  // Walks the path in the newer snapshot of `pair`, as a lookup in the mounted volume would, and returns the object
+  // that it refers to in each snapshot. The result is empty if the path refers to the root of the volume. The call
+  // blocks.
   //
-  // For DIR/NAME, the older object is the one that a user sees at DIR/.snaps/OLDER/NAME, so a rename of DIR makes no
-  // difference. If there is no such object and NAME is a directory, the older object is that same directory under its
-  // former name, if it existed.
+  // For DIR/NAME, the older object is the one that a user sees at DIR/.snaps/OLDER/NAME, where `.snaps` is the virtual
+  // directory for browsing snapshots and OLDER is the older snapshot's name. So a rename of DIR makes no difference. If
+  // there is no such object and NAME is a directory, the older object is that same directory under its former name, if
+  // it existed.
   //
   // Fails if the path exists in neither snapshot, or if its parent directory is missing from the newer one. It also
   // refuses to follow a symbolic link that is absolute, that leads out of the volume, or that differs in the older

@@ -56,11 +56,12 @@ struct StatById {
 // SnapshotReader, or with ECANCELED from the ProgressCounter. The pair must not outlive its Volume.
 struct SnapshotPair {
   // Creates the readers, and loads `changed` from the bricks. Fails if `older` is newer than `newer`, if either
-  // snapshot is deleted or broken, or if a brick does not respond.
+  // snapshot is deleted or broken (some of its records are lost), or if a brick does not respond.
   static Explained<SnapshotPair> open(Volume& volume, const Snapshot& older, const Snapshot& newer);
 
   // Returns the sorted names in one directory that may differ between the snapshots. `before` and `after` are that
-  // directory in the older and in the newer snapshot. If a rebalance has changed its layout, both are listed in full.
+  // directory in the older and in the newer snapshot. If a rebalance has changed the directory's layout (the assignment
+  // of its names to bricks), the function lists the directory in both snapshots and compares the listings.
   Result<std::vector<std::string>> changed_names(const SnapshotObject& before, const SnapshotObject& after,
                                                  ProgressCounter& steps) const;
   // Returns the byte ranges in which `file`, from the older snapshot, may differ from a later file that has the given
@@ -89,14 +90,14 @@ struct SnapshotPair {
 
 // Looks up an object in a snapshot by its id alone. It asks `bricks` one after another, and returns the answer of the
 // first one that finds the object, or an empty result if none does. A brick finds a file only if it has records of the
-// file, or if `handle` is the file's handle. If `until` is the number of a later snapshot, the link count in the result
-// is 0 for a file that is known to have been deleted by then.
+// file, or if `handle` is the brick's file handle for it (see name_to_handle_at(2)). If `until` is the number of a
+// later snapshot, the link count in the result is 0 for a file that is known to have been deleted by then.
 Result<std::optional<StatById>> stat_by_id(const SnapshotReader& reader, const Id& id,
                                            const std::vector<SubvolumeId>& bricks, uint32_t until = 0,
                                            const wire::Handle& handle = {});
 
-// Returns the strerror(3) text for `error`. An internal status of the wire protocol is reported as EIO, which is what a
-// mount would return for it.
+// Returns the strerror(3) text for `error`. An internal status of the wire protocol is reported as EIO, which is what
+// an application would see on a mounted volume.
 std::string errno_message(Error error);
 
 inline bool have_same_mtime(const wire::Attr& a, const wire::Attr& b) {

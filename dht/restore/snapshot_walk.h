@@ -37,7 +37,8 @@ enum class SearchDepth : uint8_t {
 // `known` already contains are ignored. For each id that it finds, it returns one object with `dir` and `name` set, and
 // removes the id from `sought`. The search ends as soon as `sought` is empty.
 //
-// There is no index from the id of a file to its names, so this is the last resort, and it can read the whole volume.
+// Nothing maps the id of a file to its names, so this search is the last resort. It may read every directory of the
+// volume.
 Result<std::vector<SnapshotObject>> search_names(const SnapshotReader& reader, const Id& top, SearchDepth depth,
                                                  const PartialTree& known, std::unordered_set<Id>& sought,
                                                  ProgressCounter& steps);

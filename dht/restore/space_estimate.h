@@ -35,17 +35,18 @@ inline constexpr DiskSpace kInodeSpace{512, 1};
 struct BrickSpaceEstimate {
   // The net amount that is consumed when the restore has finished, if nothing is trimmed (see below).
   DiskSpace space{};
-  // The largest amount that is needed only temporarily. A truncation saves the data that it cuts off before it frees
-  // that data.
+  // The largest amount that is needed only temporarily. Before a truncation frees any data, the brick copies that data
+  // for the snapshots.
   int64_t transient_bytes = 0;
-  // True if the restore writes data or creates files here. A brick refuses that below `brick.min-free`, whereas it
-  // continues to write records down to half of that limit.
+  // True if the restore writes data or creates files here. A brick refuses that when its free space is below the option
+  // `brick.min-free`, whereas it continues to write records down to half of that limit.
   bool has_data = false;
   // True if the restore may create files here, which requires free inodes.
   bool makes_files = false;
 
-  // The undeleted files that can be trimmed. To "trim" a file (wire::SnapshotStep::kTrim) is to remove the records that
-  // its return has made redundant.
+  // The undeleted files that can be trimmed. A restore "undeletes" a removed file by linking its inode, which the brick
+  // has retained for a snapshot, back into the tree. To "trim" the file (wire::SnapshotStep::kTrim) is to remove the
+  // records that this has made redundant.
   std::vector<Id> trimmable{};
   // The part of `space` that is saved if all of those files are trimmed.
   DiskSpace trimmed{};
@@ -64,10 +65,11 @@ struct SpaceEstimate {
 
 // Adds up the data and the records that the plan in `job` will create, using the sizes that they have on ext4
 // (docs/reference/disk-format.md, "Snapshots"). New entries whose brick is not known yet are divided among the bricks
-// by weight.
+// in proportion to their weights in the hashing of names.
 //
-// `recent` is null if the snapshot that the restore has taken of the live volume is kept. Otherwise it pairs that
-// snapshot with its predecessor, and whatever has already been saved for the predecessor is not counted again.
+// A restore starts by taking a snapshot of the live volume. `recent` is null if that snapshot is kept. Otherwise
+// `recent` pairs that snapshot with the previous one, its predecessor, and whatever has already been saved for the
+// predecessor is not counted again.
 //
 // The call blocks. It fails with the errors of SnapshotReader, or with ECANCELED if the restore is interrupted.
 // REQUIRES: plan_restore() has succeeded.

@@ -14,14 +14,15 @@ namespace voldfs::dht {
 // reverse. It is a plain value whose ids and names refer to the ChangedTrees from which it was computed.
 //
 // Each object (a file or directory) of the older tree is paired with at most one object of the newer tree, its
-// "counterpart". Normally that is the object with the same id, even if it has been renamed. If there is none, the
-// counterpart is a new directory, or a new file with identical data and attributes, that has the same name. The second
-// rule exists because a restore gives new ids to the objects that it recreates. Without the rule they would still count
-// as differences, and a repeated restore would redo the work of the first.
+// "counterpart". Normally that is the object with the same id, even after a rename. If the newer tree has no object
+// with that id, the counterpart is a new object with the same name, provided that both are directories, or that both
+// are files with identical data and attributes. The second rule exists because a restore gives new ids to the objects
+// that it recreates. Without the rule they would still count as differences, and a repeated restore would redo the work
+// of the first.
 //
 // When only one path is compared, two more rules apply. A directory at the top is always paired with the directory that
-// now has that path. A changed file that also has a hard link outside the path is not a counterpart, because modifying
-// it would affect the other link.
+// now has that path. A changed file cannot be a counterpart if it also has a hard link outside the path, because
+// modifying the file would affect that other link.
 struct TreeMatch {
   // Maps the id of an older object to the id of its counterpart. An object without a counterpart has no entry.
   std::unordered_map<Id, Id> counterparts{};

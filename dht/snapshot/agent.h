@@ -16,22 +16,25 @@ namespace voldfs::dht {
 
 class Volume;
 
-// The timing of a SnapshotAgent. Only tests change the durations.
+// The connection options, intervals and timeouts of a SnapshotAgent. All `_ms` members are durations, and only tests
+// change them.
 struct SnapshotAgentOptions {
-  // The options for the agent's connections to the bricks. The agent fills in the secret itself.
+  // The options for the agent's connections to the bricks. The agent sets `client.secret`, with which it authenticates,
+  // to the result of Brick::servers_key().
   client::ClientOptions client{};
-  // How often an active agent checks whether the volume map has changed or a task is due.
+  // How often the active agent (see SnapshotAgent) checks whether the volume's configuration has changed or a task is
+  // due.
   int64_t poll_interval_ms = 500;
-  // How often an active agent synchronizes the snapshot list between the bricks. An idle agent checks the volume map at
-  // this interval.
+  // How often the active agent synchronizes the snapshot list between the bricks. The other agents check the volume's
+  // configuration at this interval.
   int64_t sync_interval_ms = 3'000;
   // How long the agent waits before it retries a scheduled snapshot that has failed. If the period of the schedule is
   // shorter, it waits for that period instead.
   int64_t retry_delay_ms = 30'000;
   // An attempt to take a snapshot that is still incomplete after this time counts as abandoned, and is aborted.
   int64_t abandon_timeout_ms = 600'000;
-  // A snapshot counts as in use for one period of the schedule after a client has last used it. That time is clamped to
-  // these bounds.
+  // A snapshot counts as in use for a while after a client has last used it. That duration is one period of the
+  // schedule, but at least in_use_min_ms and at most in_use_max_ms.
   int64_t in_use_min_ms = 10'000, in_use_max_ms = 600'000;
   // The longest time for which the deletion of an expired snapshot is deferred because the snapshot is in use.
   int64_t deferral_max_ms = 86'400'000;
@@ -45,14 +48,16 @@ struct SnapshotAgentOptions {
 // - It aborts attempts to take a snapshot that were abandoned halfway, for example because voldctl was killed. The
 //   bricks can then free what they have saved for those attempts.
 //
-// Each voldbrick that serves clients runs an agent, but only one agent of a volume is active: the one on the "root's
-// home", which is the brick that stores the authoritative record of the root directory. That brick also decides which
-// snapshots exist. The other agents, and those of a volume that is stopped or does not have snapshots enabled, only
-// watch the volume map (the volume's configuration) and open no connections.
+// Each voldbrick process that serves clients runs an agent. In a replica set, which counts as one brick, only the
+// primary serves clients and runs one. Only one agent of a volume is active: the one on the "root's home", which is the
+// brick that stores the authoritative metadata of the root directory. That brick also decides which snapshots exist.
+// The other agents are idle, and so are all agents of a volume that is stopped or does not have snapshots enabled. An
+// idle agent only watches the volume map (the volume's configuration) and opens no connections.
 //
-// The agent runs in the brick so that the schedule works while the management daemon is down. It is an ordinary client
-// of all bricks, and uses the same functions as voldctl (control.h). It stores nothing on disk, so after a restart or a
-// failover the next agent simply continues from the snapshot list. Errors are logged, and the task is retried later.
+// The agent runs in the brick so that the schedule works while the management daemon is down. The agent is an ordinary
+// client of all bricks, and uses the same functions as voldctl (control.h). It stores nothing on disk, so after a
+// restart or a failover the next agent simply continues from the snapshot list. Errors are logged, and the task is
+// retried later.
 //
 // The constructor starts a thread that does all of the work, and the destructor joins it. One thread must create, stop
 // and destroy the agent.
@@ -62,17 +67,19 @@ class SnapshotAgent {
   struct Brick {
     // The brick's number in the volume map.
     uint16_t ordinal = 0;
-    // Returns a counter that changes whenever the brick accepts a new volume map.
+    // Returns a counter that the brick increments whenever it accepts a new volume map. The agent calls map() only when
+    // this counter has changed.
     std::function<uint64_t()> maps_taken{};
     // Returns the current volume map as JSON.
     std::function<std::string()> map{};
-    // Returns the secret that only servers have, which is required to take or delete a snapshot. The result is empty if
-    // the brick does not have the key.
+    // Returns the servers' key, a secret that ordinary clients never receive. A client must authenticate with this key
+    // to take or delete a snapshot. The result is empty if the brick does not have the key.
     std::function<std::vector<uint8_t>()> servers_key{};
   };
 
   SnapshotAgent(Brick brick, SnapshotAgentOptions options);
-  // Waits briefly for the thread to finish its current request, and then cuts its connections.
+  // Waits briefly for the thread to finish its current request, and then closes the thread's connections, so that the
+  // request fails and the thread can be joined.
   ~SnapshotAgent();
 
   // Tells the thread to start no new work, and returns without waiting for it.
@@ -85,14 +92,17 @@ class SnapshotAgent {
   void run_due_tasks(const VolumeMap& map);
   // Connects to the bricks if necessary, synchronizes their snapshot lists, and stores the result in list_.
   Explained<void> sync_list(const VolumeMap& map);
-  // Takes a scheduled snapshot, and then deletes the expired ones. If the list is full, it also deletes first.
+  // Takes a scheduled snapshot, and then deletes the expired ones. If the volume already has the maximum number of
+  // snapshots, it first deletes enough expired ones to allow a new one.
   Explained<void> take_scheduled();
-  // Deletes at most `count_max` expired snapshots. For a day after a restore that has left an undo snapshot, it deletes
-  // nothing unless the list is nearly full, because the restore may have to be repeated.
+  // Deletes at most `count_max` expired snapshots. A restore starts by taking an "undo snapshot" of the current state.
+  // While an undo snapshot that is less than a day old exists, the restore may have to be repeated, so this function
+  // deletes nothing unless the volume has nearly the maximum number of snapshots.
   Explained<void> delete_expired(size_t count_max);
   // Removes the snapshots that clients are using from `expired`, so that they are not deleted yet. `listed` is the
   // number of all snapshots of the volume, including the expired ones.
   void defer_snapshots_in_use(std::vector<Snapshot>& expired, size_t listed);
+  // Aborts the attempts to take a snapshot that have been incomplete for at least abandon_timeout_ms.
   Explained<void> abort_abandoned();
   // Logs the error in `outcome`, unless the previous run of `task` failed with the same error. Returns true if
   // `outcome` is a success.
@@ -116,9 +126,10 @@ class SnapshotAgent {
   int64_t next_sync_ms_ = 0, next_take_ms_ = 0, next_abort_ms_ = 0;
   // Maps the name of a task to the error of its last run, which is empty after a success.
   std::map<std::string, std::string> last_errors_;
-  // Maps the number of an expired snapshot to the time at which its deletion was first deferred.
+  // Maps the number of an expired snapshot to the boottime_ms() at which its deletion was first deferred.
   std::map<uint32_t, int64_t> deferred_since_ms_;
 
+  // Limits how long the destructor waits for the thread, by canceling the thread's connections after a short delay.
   StopLimit stop_limit_;
   BackgroundThread thread_;
 };

@@ -18,7 +18,7 @@
 // its own part looked like at the snapshot. The comments below use these terms for the way in which the parts fit
 // together:
 //
-// - The "authority" of a name is the brick that the name hashes to. It alone decides whether the name exists.
+// - The "authority" of a name is the brick that the name hashes to. That brick alone decides whether the name exists.
 // - A "stub" is an entry at the authority that points to a file or directory on another brick.
 // - A directory has a copy on each brick that stores some of its entries. Its "home" is the brick with the
 //   authoritative copy.
@@ -36,7 +36,7 @@ struct SnapshotObject {
   // The name by which the object was found. It is empty for a directory that was found by its id.
   std::string name{};
   wire::Attr attr{};
-  // For a directory, its record at the home, which says on which bricks its entries are located.
+  // For a directory, the metadata that its home stores. It says on which bricks the directory's entries are located.
   wire::DirRecord record{};
   // True if a brick with a copy of the directory did not respond. The timestamps and the link count in `attr` are
   // merged from all copies, so they may then be too low.
@@ -57,7 +57,8 @@ struct SnapshotName {
 
 // One page of a directory listing.
 struct SnapshotListing {
-  // The entries, sorted by name. None has the status ENOENT. A page may be empty even if it is not the last one.
+  // The entries, sorted by name. Names that did not exist are left out. A page may be empty even if it is not the last
+  // one.
   std::vector<SnapshotName> names{};
   // The value to pass as `after` to get the next page. It is empty on the last page.
   std::string next{};
@@ -73,21 +74,22 @@ struct SnapshotCandidates {
 // Maps the name of an extended attribute to its value.
 using SnapshotXattrs = std::map<std::string, std::vector<std::byte>, std::less<>>;
 
-// Presents one snapshot of a volume as a read-only tree, by combining the answers of the bricks. Mounts use it for
-// `.snaps` and for mounted snapshots, and the diff and restore code uses it to compare snapshots.
+// Presents one snapshot of a volume as a read-only tree, by combining the answers of the bricks. Clients use it for
+// `.snaps`, the virtual directory in which users browse snapshots, and for mounted snapshots, and the diff and restore
+// code uses it to compare snapshots.
 //
 // To use it, pick a snapshot from list_snapshots(), construct a reader, and call directory() with kRootId or the id of
 // any other directory. From there, lookup() and list() descend the tree, and read(), readlink() and xattrs() return the
 // contents of an object.
 //
 // A snapshot never changes, so the reader is separate from the code for the live volume and much simpler: it takes no
-// leases, opens no files, caches nothing and repairs nothing. It does not check permissions either, so a caller that
-// acts for a user must do that. The functions block, and may be called from any thread.
+// leases for caching, opens no files, caches nothing and repairs nothing. It does not check permissions either, so a
+// caller that acts for a user must do that. The functions block, and may be called from any thread.
 //
 // All functions that read the snapshot can fail with these errors:
 // - ESTALE: The snapshot has been deleted.
 // - EIO: The snapshot is broken (some of its saved data is lost), or a brick that is needed for the answer is offline
-//   or has been removed. A brick may be offline for kRestartMs before a request fails.
+//   or has been removed. A brick may be offline for kRestartMs (a few seconds) before a request fails.
 // - ENOENT: The name or directory did not exist at the snapshot. An offline brick never causes this error.
 class SnapshotReader {
  public:
@@ -95,7 +97,8 @@ class SnapshotReader {
   // cannot be parsed.
   static Result<SnapshotList> list_snapshots(Topology& topology, Rpc& rpc, const Caller& caller);
 
-  // `topology` and `rpc` must outlive the reader. `list` is used only to find out whether the snapshot is broken.
+  // `topology` (the volume's bricks) and `rpc` (which sends requests to them) must outlive the reader. `list` is used
+  // only to find out whether the snapshot is broken.
   SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList& list, Snapshot snapshot);
 
   const Snapshot& snapshot() const { return snapshot_; }
@@ -129,10 +132,11 @@ class SnapshotReader {
   // which is the file's size if no data follows.
   Result<uint64_t> next_data(const SnapshotObject& file, uint64_t offset, const Caller& caller) const;
 
-  // Returns the bricks that took part in the snapshot and are still in the volume, in ascending order.
+  // Returns the bricks that were in the volume when the snapshot was taken and are still in the volume, in ascending
+  // order.
   std::vector<SubvolumeId> bricks() const;
-  // Sends any query (wire::SnapshotQuery) about this snapshot to one brick, and translates its error as described
-  // above. It fills in `body.snapshot`. If `data_into` is not empty, it receives the data of the reply.
+  // Sends any query (wire::SnapshotQuery) about this snapshot to one brick, and translates an error to those that the
+  // class comment lists. It fills in `body.snapshot`. If `data_into` is not empty, it receives the data of the reply.
   Result<wire::Reply> ask(SubvolumeId brick, wire::SnapshotReadBody body, std::string_view name, const Caller& caller,
                           std::span<const std::byte> data = {}, std::span<std::byte> data_into = {}) const;
 
@@ -146,13 +150,13 @@ class SnapshotReader {
   // Like ask(), but sends the query to several bricks in parallel.
   std::vector<Answer> ask_each(const std::vector<SubvolumeId>& ordinals, wire::SnapshotReadBody body,
                                std::string_view name, const Caller& caller) const;
-  // Returns true if `brick` may have stored entries of the directory that has this record.
+  // Returns true if `brick` may have stored entries of the directory that `record` describes.
   bool is_member(const wire::DirRecord& record, SubvolumeId brick) const;
   // Asks those of `ordinals` that are not in `copies` yet about the directory `id`, and adds their answers.
   void fetch_copies(const Id& id, std::vector<SubvolumeId> ordinals, Copies& copies, const Caller& caller) const;
   // Finds the home of a directory, and merges the attributes of its copies. `copies` contains the answers that the
-  // caller already has. `has_name` says that an entry refers to the directory, in which case a home that has been
-  // removed from the volume means EIO instead of ENOENT.
+  // caller already has. `has_name` is true if the caller has found an entry that refers to the directory. If the home
+  // has been removed from the volume, the call then fails with EIO instead of ENOENT.
   Result<SnapshotObject> merge_directory(const Id& id, Copies copies, bool has_name, const Caller& caller) const;
   // Looks up `names` on one brick, and fills in those that the brick had. The others are left unchanged.
   Result<void> look_up_at(SubvolumeId brick, const Id& dir, std::span<SnapshotName* const> names,

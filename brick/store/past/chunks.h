@@ -13,7 +13,7 @@
 //   while (range.begin < range.end) range.begin = *save_first_span(past, range);  // errors are omitted here
 //
 // The functions block, and any thread may call them. The thread must have selected Past::disk with a DiskScope, and
-// must not hold any of the locks in Past.
+// must not hold any of the locks in Past, which is the state of the snapshot store.
 namespace voldfs::store::past {
 
 // The bytes [begin, end) of a regular file, which a change is about to destroy.
@@ -30,8 +30,8 @@ struct ChangedRange {
 // sequential writer, it saves the rest of the span in advance.
 //
 // Returns the offset at which the caller should continue, which is at least `range.end` when everything is saved. Fails
-// with ENOSPC if the copy does not fit, and with wire::kStaleHandle if the file has been removed and retained since the
-// caller read its id.
+// with ENOSPC if the copy does not fit, and with wire::kStaleHandle if the file has been removed, and moved into a
+// layer, since the caller read its id.
 Result<uint64_t> save_first_span(Past& past, const ChangedRange& range);
 
 // Fails with ENOSPC if the unsaved data in `range` does not fit on the disk. Call it before saving a long range,

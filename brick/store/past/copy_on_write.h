@@ -13,7 +13,8 @@ namespace voldfs::store::past {
 // the records belong. CopyOnWrite::save_status() computes it.
 struct SaveStatus {
   enum class Kind : uint8_t {
-    // Nothing must be saved. There is no usable snapshot, or its inode with this id was removed earlier.
+    // Nothing must be saved. There is no usable snapshot, or the snapshot's inode with this id has already been
+    // removed, so that the live one is a different inode.
     kNotInSnapshot,
     // Nothing must be saved. The inode is newer than the snapshot, and an empty record (a marker) says so.
     kCreatedLater,
@@ -30,8 +31,8 @@ struct SaveStatus {
   // Returns whether the inode existed when the snapshot was taken.
   bool is_in_snapshot() const { return kind >= Kind::kUnsaved; }
 
-  // Returns whether removing `file` frees more space than the records of the removal take. That is so if this is its
-  // last link, and it has grown by at least one chunk since the snapshot. A nearly full brick still allows such a
+  // Returns whether removing `file` frees more space than the records of the removal take. That is the case if the file
+  // has only one link, and has grown by at least one chunk since the snapshot. A nearly full brick still allows such a
   // removal.
   bool removal_frees_space(const struct stat& file) const {
     return kind == Kind::kStateSaved && file.st_nlink == 1 &&
@@ -44,20 +45,20 @@ struct SaveStatus {
 struct DirEntry {
   int dir = -1;  // A descriptor of the directory.
   const char* name = nullptr;
-  Id parent{};            // The directory's id. It is none for an internal directory of the brick.
-  wire::Link occupant{};  // What the name refers to. Its `object` is none if the name does not exist.
+  Id parent{};            // The directory's id. The null id for an internal directory of the brick.
+  wire::Link occupant{};  // What the name refers to. Its `object` is the null id if the name does not exist.
 
   // Reads the entry `path` in `dir` from the disk. It is not an error if the name does not exist.
   static Result<DirEntry> at(int dir, const char* path);
 
-  // Returns the id of the entry's inode. It is none if the name does not exist, or if it is a stub (an empty file that
-  // points to an inode on another brick).
+  // Returns the id of the entry's inode. Returns the null id if the name does not exist, or if the entry is a stub (an
+  // empty file that points to an inode on another brick).
   Id inode() const { return occupant.brick.is_none() ? occupant.object : Id{}; }
   bool is_directory() const { return occupant.type == wire::ObjectType::kDirectory; }
 
   // Returns whether the entry is only an internal link to a file that has no name in the volume: either a removed file
-  // that is still open, or a copy that a rebalance is making. No snapshot shows such an entry. `dot` is a descriptor of
-  // `.voldfs`.
+  // that is still open, or a copy that a rebalance is creating in order to move a file to this brick. No snapshot shows
+  // such an entry. `dot` is a descriptor of `.voldfs`.
   bool is_nameless(int dot) const;
   RecordKey key() const { return {inode(), is_directory()}; }
 };
@@ -72,8 +73,8 @@ struct DirEntry {
 //   cow.drop_absent_marker(entry);     // cleans up if the name was newer than the snapshot
 //
 // The save methods write a record only if the layer does not have it yet, so it is safe to repeat them. They do nothing
-// for an id that is none. They fail with ENOSPC if the thread's KeepingScope allows no more records, and with EBADMSG
-// if an existing record is malformed.
+// for the null id. They fail with ENOSPC if the thread's KeepingScope (the request's limit on disk space) allows no
+// more records, and with EBADMSG if an existing record is malformed.
 //
 // The object holds the locks until it is destroyed, so a reader never sees the records of a half-finished change. It
 // works with the layers that existed when it was created. Only the creating thread may use it, and to write records
@@ -91,8 +92,9 @@ class CopyOnWrite {
   Result<SaveStatus> save_status(const RecordKey& key) const;
 
   // Like save_status(), but for a removed file that stayed open and is now about to be deleted. Only the snapshots
-  // taken before the file lost its name show it. So this method moves the file's later records to the layer of the last
-  // such snapshot, or removes them if there is none. After a failure, save_status() is still correct.
+  // taken before the file was unlinked show it. Unlike save_status(), this method therefore changes the disk: it moves
+  // the file's later records to the layer of the last such snapshot, or removes them if there is no such snapshot.
+  // After a failure, save_status() is still correct.
   Result<SaveStatus> save_status_of_nameless(const Id& id);
 
   // Records that the inode is newer than the snapshot, so that its later changes save nothing. Call it before a new
@@ -100,17 +102,17 @@ class CopyOnWrite {
   Result<void> mark_created(const RecordKey& key);
 
   // Saves the state of the inode at `path` in the directory `at`, or of `at` itself if the path is empty. Returns the
-  // status after saving. Fails with wire::kStaleHandle if the inode has been removed and retained since the caller read
-  // its id.
+  // status after saving. Fails with wire::kStaleHandle if the inode has been removed and retained (see retain_inode())
+  // since the caller read its id.
   Result<SaveStatus> save_state(const RecordKey& key, int at, const char* path = "");
 
   // Saves the state of the entry's directory, and what the name refers to (or that it does not exist). Call it before
   // the name is created, removed or replaced.
   Result<void> save_entry(const DirEntry& entry);
 
-  // Call before an inode loses this name but continues to exist, as in a rename or the removal of one of several hard
-  // links. For a file, it saves a file handle, because a reader of the snapshot can no longer find the file by its old
-  // name. For a directory, it saves the state.
+  // Call before this name of an inode is removed while the inode continues to exist, as in a rename or the removal of
+  // one of several hard links. For a file, it saves a file handle, because a reader of the snapshot can no longer find
+  // the file by its old name. For a directory, it saves the state.
   Result<void> save_location(const DirEntry& entry);
 
   // These two methods remove markers that have become unnecessary, so that a temporary file leaves no records behind.
@@ -121,15 +123,15 @@ class CopyOnWrite {
   // Removes the marker of mark_created(), once the inode has been deleted.
   void drop_created_marker(const RecordKey& key);
 
-  // Returns the path in `past/tmp` to which a file is moved when it loses its last name. If the brick crashes before
+  // Returns the path in `past/tmp` to which a file is moved when its last name is removed. If the brick crashes before
   // retain_inode() has finished, recovery finds the file there. `is_moved` is true if a rebalance moved the file to
   // another brick, and false if a user removed it.
   static std::string staging_path(const Id& id, bool is_moved);
 
   // Moves a removed file from its staging path into its layer, where it is retained for the snapshots. The method
-  // replaces the file's id by a reserved value, so that clients can no longer open it, and frees the data that no
-  // snapshot reads. If no snapshot needs the file, or it still has another link, the method only unlinks the staging
-  // path. After a failure, the file is still at the staging path.
+  // replaces the file's id by a reserved value, so that clients can no longer open the file, and frees the data that no
+  // snapshot reads. If no snapshot needs the file, or the file still has another link, the method only unlinks the
+  // staging path. After a failure, the file is still at the staging path.
   Result<void> retain_inode(const Id& id, bool is_moved);
   // The same, with a status that the caller has already looked up. `is_closing` is true if the file was removed while
   // it was open, and the brick is about to close its last descriptor of it.

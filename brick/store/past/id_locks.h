@@ -10,7 +10,7 @@
 namespace voldfs::store::past {
 
 // A set of exclusive locks, one for each 128-bit id, with optimistic reads. The snapshot store uses it mainly to
-// protect the records of an inode, by the inode's id.
+// protect the records of an inode (the files with its saved old versions), by the inode's id.
 //
 // A writer creates a Guard for all the ids that its change involves. A reader calls read(), which normally takes no
 // lock, so that reading a snapshot does not delay changes of the live files. As in a seqlock, the reader compares a
@@ -20,8 +20,8 @@ namespace voldfs::store::past {
 // recursive. Any thread may use the class.
 class IdLocks {
  public:
-  // The ids that one Guard locks. A rename needs the most: two directories and two inodes. Unused elements are none
-  // (all zeros), and duplicates are allowed.
+  // The ids that one Guard locks. A rename needs the most: two directories and two inodes. Unused elements are the null
+  // id (all zeros), and duplicates are allowed.
   using Ids = std::array<Id, 4>;
 
   // Holds the locks of some ids for its lifetime. The constructor waits until all of them are free and then takes them
@@ -40,8 +40,8 @@ class IdLocks {
 
   // Calls `read`, and returns a result that is the same as if the id had been locked during the call. The first call
   // runs without the lock. If a writer may have locked the id meanwhile, that result is discarded and `read` runs again
-  // under the lock, which is short because the caches are warm by then. So `read` must be safe to repeat, and must
-  // tolerate inconsistent data. The calling thread must not hold the id's lock.
+  // under the lock. That second call is short, because the caches are warm by then. So `read` must be safe to repeat,
+  // and must tolerate inconsistent data. The calling thread must not hold the id's lock.
   template <class Read>
   auto read(const Id& id, const Read& read) {
     const uint64_t before = version_when_free(id);

@@ -13,17 +13,19 @@ namespace voldfs::store::past {
 // Reads what has happened to one inode since a snapshot was taken.
 //
 // Each snapshot has a layer: a directory of records with the old versions of whatever changed before the next snapshot.
-// The version of an item at snapshot N is its first record in layer N or later, and otherwise the live version (see
-// keeping_disk.h). This class performs that search through the layers for one inode, from the oldest to the newest. The
-// search stops at the layer in which the inode was removed, because later records with the same id belong to another
-// inode.
+// The version of an inode's attributes (its state), of a directory entry or of a data chunk at snapshot N is in the
+// oldest layer from N on that has a record of it. If no layer has one, the live version applies (see keeping_disk.h).
+// This class performs that search through the layers for one inode, from the oldest to the newest. The search stops at
+// the layer in which the inode was removed, because later records with the same id belong to another inode.
 //
 // SnapshotView creates an InodeHistory on the stack for each query. A volume can have hundreds of layers, so the class
-// asks the RecordIndex which layers may be relevant, and reads the inode's state in each of them at most once. What it
-// has read is valid only as long as the inode's records do not change. The object must therefore be created and
-// destroyed within one run of the function passed to IdLocks::read() for the inode's id. It is not thread-safe.
+// asks the in-memory RecordIndex which layers may be relevant, and reads the inode's state in each of them at most
+// once. The cached results are valid only as long as the inode's records do not change. The object must therefore be
+// created and destroyed within one run of the function passed to IdLocks::read() for the inode's id. It is not
+// thread-safe.
 //
-// The methods fail with EBADMSG if a record is malformed, and with EIO if this replica's copy cannot be trusted.
+// The methods fail with EBADMSG if a record is malformed, and with EIO if the records on this replica are known to be
+// damaged.
 class InodeHistory {
  public:
   // A layer in which the inode changed. Only such a layer can have saved entries or data chunks of the inode.
@@ -47,7 +49,7 @@ class InodeHistory {
     // True if the inode has been removed, or did not exist yet at the snapshot. If a live inode has the same id, it is
     // a different inode.
     bool has_ended = false;
-    // True if the inode was removed, and `layer` has the record RecordPaths::retained_inode().
+    // True if the inode was removed from the live tree, and is retained in `layer` at RecordPaths::retained_inode().
     bool is_retained = false;
     // The number of the layer in which the history ends. It is meaningful only if `has_ended` is true.
     uint32_t layer = 0;
@@ -66,11 +68,12 @@ class InodeHistory {
   // whether the live inode or a retained one has them. The pointer is valid as long as this object.
   Result<const InodeState*> state();
 
-  // Finds out whether the inode is still the live one.
+  // Returns whether and in which layer the inode's history ends. If it has not ended, the live inode is the one that
+  // the snapshot shows.
   Result<EndOfLife> end();
 
-  // Calls `visit` for each change that passes the filter, the oldest first. It may also visit changes that do not pass.
-  // Returns nullopt if `visit` stopped the iteration, and otherwise the same as end().
+  // Calls `visit` for each change that passes the filter, the oldest first. Other changes may be visited too. Returns
+  // nullopt if `visit` stopped the iteration, and otherwise the same as end().
   Result<std::optional<EndOfLife>> each_change(const Filter& filter, const Visit& visit);
 
   // Returns the layers that may have a saved file handle of the inode, in ascending order.

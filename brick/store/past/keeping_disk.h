@@ -14,9 +14,9 @@
 // There are records for an inode's state (its attributes), for a directory entry, for a 256 KiB chunk of data, and for
 // a whole removed inode. They are named after the inode's id, a 128-bit number that a rename does not change.
 //
-// One rule defines what a snapshot shows: the version of an item at snapshot N is its first record in layer N or a
-// later layer, and if there is no such record, it is the live version. For example, take a 1 MiB file "a" with the id F
-// in a directory with the id D (the paths are shortened):
+// One rule defines what a snapshot shows: the version of a state, entry or chunk at snapshot N is in the oldest layer
+// from N on that has a record of it. If no layer has such a record, the live version applies. For example, take a 1 MiB
+// file "a" with the id F in a directory with the id D (the paths are shortened):
 //
 //   take snapshot 1      creates the empty layer 1/
 //   write to byte 0      saves 1/F (the state) and 1/F.0 (the first chunk), and then writes
@@ -50,9 +50,10 @@ namespace voldfs::store {
 // BrickServer creates one KeepingDisk and calls attach() while it opens the store. After that, any thread may call any
 // method. While the brick has no snapshot, the class adds no system call.
 //
-// If the old version cannot be saved for lack of space (see past::KeepingScope), the call fails with ENOSPC and the
-// change is not made. If it cannot be saved because the snapshot store is damaged, the snapshots are marked as broken
-// and the change goes ahead, so that damaged snapshots never block the live volume.
+// If the old version cannot be saved for lack of space (past::KeepingScope sets the limit for each request), the call
+// fails with ENOSPC and the change is not made. If it cannot be saved because the snapshot store is damaged, the
+// snapshots are marked as broken, which makes them unreadable, and the change goes ahead, so that damaged snapshots
+// never block the live volume.
 class KeepingDisk : public Disk {
  public:
   // `inner` must outlive this object.
@@ -97,6 +98,7 @@ class KeepingDisk : public Disk {
   int fallocate(int fd, int mode, off_t offset, off_t size) override;
   int fsync(int fd) override;
   int fdatasync(int fd) override;
+  // Returns whether the inode of a removed file may be retained for a snapshot instead of being freed.
   bool keeps_removed() const override { return past_ && past_->directory->has_snapshots(); }
 
   // These methods destroy nothing that a snapshot needs, and only forward the call.
@@ -132,9 +134,15 @@ class KeepingDisk : public Disk {
   static constexpr size_t kDeallocationsMax = 1024;
 
   bool is_keeping() const { return past_ && past_->layers.is_keeping(); }
+  // Takes the result of saving, and succeeds if the change may go ahead. If `saved` shows that the store is damaged, it
+  // marks all snapshots as broken and succeeds. Any other error is returned.
   Result<void> or_mark_broken(const Result<void>& saved);
   int create(int dir, const char* path, const Call& call);
+  // Runs `call`, which removes or replaces `entry`, and retains the entry's inode if a snapshot needs it. `is_unlink`
+  // says that the call does nothing but remove the name.
   Result<void> remove(past::CopyOnWrite& cow, const past::DirEntry& entry, const Call& call, bool is_unlink);
+  // Runs `call`, which changes an inode's attributes. It saves them first if `is_visible` says that a snapshot would
+  // show the change.
   int change_state(int at, const char* path, bool is_visible, const Call& call);
   Result<uint64_t> save_next_span(const past::ChangedRange& range);
   uint64_t prepared_until(const Deallocation& deallocation);

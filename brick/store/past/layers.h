@@ -11,9 +11,9 @@
 #include "brick/base/config/snapshot_list.h"
 #include "brick/base/mutex.h"
 
-// The snapshots and layers that a brick has. Layer N is the directory `.voldfs/past/N`. It contains records: small
-// files with the old versions of whatever changed between snapshot N and the next one. Reading snapshot N requires
-// layer N and all later layers (see keeping_disk.h).
+// The snapshots and layers that a brick (one storage directory of a volume) has. Layer N is the directory
+// `.voldfs/past/N`. It contains records: small files with the old versions of whatever changed between snapshot N and
+// the next one. Reading snapshot N requires layer N and all later layers (see keeping_disk.h).
 //
 // The list of snapshots is stored separately from the layers, because the two do not always match. A layer is created
 // before its snapshot is added to the list. After a snapshot is deleted from the list, its layer remains until it has
@@ -27,8 +27,8 @@ class RecordIndex;
 struct Usage {
   int64_t bytes = 0, inodes = 0;
 
-  // Returns the usage of one record. Records that are hard links of one file share its blocks equally, and count as no
-  // inode. An empty file counts as nothing.
+  // Returns the usage of one record. Records that are hard links of one file share its blocks equally, and do not count
+  // as inodes. An empty file counts as nothing.
   static Usage of(const struct stat& record);
   Usage operator-() const { return {-bytes, -inodes}; }
 };
@@ -50,8 +50,8 @@ struct Layer {
 // Consecutive layers of a LayerSet, the oldest first. The span is valid as long as the set.
 using LayerSpan = std::span<const std::shared_ptr<Layer>>;
 
-// The list of snapshots and the layers at one point in time. Layers never modifies a set that it has published, so a
-// thread can use one without a lock.
+// The list of snapshots and the layers at one point in time. The class Layers never modifies a set that it has
+// published (made available through current()), so a thread can use one without a lock.
 struct LayerSet {
   SnapshotList list{};
   std::vector<std::shared_ptr<Layer>> all{};  // Sorted by number.
@@ -70,9 +70,9 @@ struct LayerSet {
 
 // Owns a brick's current LayerSet, and makes all changes to it, both on disk and in memory.
 //
-// Past has the only instance, and load() is called once when the brick starts. Taking a snapshot calls make_folder(),
-// add() and then change_list(). Deleting one calls change_list(), and a background merge later calls remove(). Code
-// that saves or reads records calls current().
+// Past, the state of the snapshot store, has the only instance, and load() is called once when the brick starts. Taking
+// a snapshot calls make_folder(), add() and then change_list(). Deleting one calls change_list(), and a background
+// merge later calls remove(). Code that saves or reads records calls current().
 //
 // Every write to the brick needs the current set, but the set rarely changes. So a change copies the set, updates the
 // disk, and then publishes the copy, and current() never waits for the disk. Any thread may call any method.
@@ -89,18 +89,20 @@ class Layers {
   // Returns the current set, which is never null.
   std::shared_ptr<const LayerSet> current() const;
 
-  // Returns the index of the current layers' records, and creates it if necessary. The index may be replaced at any
-  // time, so a caller can rely on its answers about an id only until a writer next locks that id.
+  // Returns the in-memory index that tells which of the current layers may contain a record, and creates the index if
+  // necessary. The index may be replaced at any time, so a caller can rely on its answers about an id only until a
+  // writer next locks that id.
   std::shared_ptr<RecordIndex> index();
 
-  // Tells the index about a new record. Call it after the record has been created, while its id is still locked.
+  // Tells the index about a new record. Call it after the record has been created, while the id of its inode is still
+  // locked in Past::ids.
   void add_to_index(std::string_view path);
 
   // Returns whether changes have to save old versions, which is the case if LayerSet::active() is not empty. It takes
   // no lock.
   bool is_keeping() const { return is_keeping_; }
 
-  // Creates `past`, the list file and `past/tmp`, unless they already exist.
+  // Creates the directory `past`, the file with the list of snapshots and `past/tmp`, unless they already exist.
   Result<void> make_folder();
 
   // Creates an empty layer, which becomes the newest one. Fails with EEXIST if `number` is not higher than every number
@@ -111,7 +113,7 @@ class Layers {
   Result<void> remove(uint32_t number);
 
   // Calls `edit` on a copy of the list, writes the result durably, and only then publishes it. If `edit` fails, nothing
-  // changes. `edit` runs under the lock that serializes changes, so it must not change this object.
+  // changes. `edit` runs under the lock that serializes changes, so it must not call a method that changes the set.
   Result<void> change_list(const std::function<Result<void>(SnapshotList&)>& edit);
 
   // Durably marks all snapshots up to and including the number `through` as broken, and logs `cause`.
@@ -129,6 +131,8 @@ class Layers {
   // removed.
   using FolderStamp = std::tuple<int64_t, int64_t, uint64_t, int64_t>;
 
+  // Returns the highest number of a layer that should exist on the disk but is missing, or 0 if all exist. The layers
+  // of broken snapshots are not checked.
   Result<uint32_t> newest_missing(const LayerSet& set) const;
   void publish(LayerSet set);
   Result<void> save(const SnapshotList& list) const;

@@ -2,7 +2,8 @@
 
 #include "brick/base/config/snapshot_list.h"
 
-// Reads and writes the file `.voldfs/past/list`, in which a brick stores the list of its volume's snapshots.
+// Reads and writes the file `.voldfs/past/list`, in which a brick (one storage directory of a volume) stores the list
+// of its volume's snapshots.
 //
 // The file contains two copies of the list, each with a checksum. They are overwritten in place and synced one after
 // the other, so one of them survives a power failure or a bad sector. Overwriting in place also needs no free space, so

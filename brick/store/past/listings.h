@@ -12,12 +12,12 @@
 // snapshots and to restore them.
 //
 // The answers come from the records in the snapshots' layers (the directories in which old versions are saved; see
-// keeping_disk.h). An answer may contain too many items, but never too few, and the client checks each item. That is
-// why a listing needs no lock: an item only ever moves from the live tree to the newest layer and from there to older
-// layers, and the functions search in the same order, so they cannot miss it.
+// keeping_disk.h). An answer may contain too many items (names, ids or byte ranges), but never too few, and the client
+// checks each item. A listing needs no lock. An old version only ever moves from the live tree to the newest layer and
+// from there to older layers, and the functions search in the same order, so they cannot miss it.
 //
 // The functions block, and any thread may call them. A result is valid only if SnapshotView::check() succeeds
-// afterwards.
+// afterwards, which confirms that the snapshot has not been deleted or damaged in the meantime.
 namespace voldfs::store::past {
 
 // One part of a sorted listing. If `has_more` is true, the client repeats the query, starting after the last item.

@@ -12,11 +12,12 @@ namespace voldfs::store::past {
 
 // Remembers the names of open files whose paths the kernel does not know.
 //
-// When the brick saves a file's attributes for a snapshot, it includes the file's parent directory and name. Without
-// them, a comparison of two snapshots would have to search the whole volume for the changed file. The name normally
-// comes from /proc/self/fd. After a restart, however, the brick reopens its clients' files by file handle, and the
-// kernel may know no path for them. The clients therefore send the names (wire::SnapshotQuery::kOpenNames), the server
-// stores them with set(), and CopyOnWrite::save_state() uses them through fill_in().
+// When a brick (the process that serves one storage directory of a volume) saves a file's attributes for a snapshot, it
+// includes the file's parent directory and name. Without them, a comparison of two snapshots would have to search the
+// whole volume for the changed file. The name normally comes from /proc/self/fd. After a restart, however, the brick
+// reopens its clients' files by file handle, and the kernel may know no path for them. The clients therefore send the
+// names (wire::SnapshotQuery::kOpenNames), the server stores them with set(), and CopyOnWrite::save_state() uses them
+// through fill_in().
 //
 // The names are only hints, so they may be outdated or dropped. Any thread may use the class.
 class NameHints {

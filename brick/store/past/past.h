@@ -11,9 +11,10 @@
 
 namespace voldfs::store::past {
 
-// The in-memory state of one brick's snapshot store, which is named after its directory, `.voldfs/past`. The store has
-// one subdirectory for each snapshot, called a layer. A layer contains records: small files with the old versions of
-// whatever changed between that snapshot and the next. keeping_disk.h gives an overview.
+// The in-memory state of the snapshot store of one brick (one storage directory of a volume). The struct is named after
+// the store's directory, `.voldfs/past`. The store has one subdirectory for each snapshot, called a layer. A layer
+// contains records: small files with the old versions of whatever changed between that snapshot and the next.
+// keeping_disk.h gives an overview.
 //
 // KeepingDisk::attach() creates the only instance when the brick starts. The struct has no behavior of its own. It
 // bundles what the code that saves, reads and merges records has to share, and that code takes it as its first
@@ -27,11 +28,12 @@ struct Past {
 
   const std::shared_ptr<BrickDirectory> directory;
   // The disk that KeepingDisk wraps. Records are written through it, so that writing a record does not itself trigger
-  // copy on write. Select it for the calling thread with a DiskScope.
+  // copy on write. A thread directs its system calls to this disk by creating a DiskScope.
   Disk& disk;
   // A descriptor of the brick's `.voldfs` directory. The paths of all records are relative to it.
   const int dot = directory->dot();
-  // Creates and opens file handles, by which a reader finds a file that has been renamed since the snapshot.
+  // Creates and opens file handles (see name_to_handle_at(2)), by which a reader finds a file that has been renamed
+  // since the snapshot.
   const Handles handles{directory->root(), directory->handle_key()};
   Layers layers{dot, directory->identity().ordinal};
   RecordWriter records{dot, layers};
@@ -42,7 +44,7 @@ struct Past {
   // do not copy the same data.
   IdLocks spans{};
   // Tracks the running CopyOnWrite objects. One that started before a snapshot was deleted may still write to that
-  // snapshot's layer, so a merge waits for them before it starts.
+  // snapshot's layer, so the merge of that layer into the previous one waits for them before it starts.
   RequestEpochs writers{};
 };
 
@@ -56,7 +58,8 @@ struct Past {
 class KeepingScope {
  public:
   struct Rules {
-    // True if the request is a step of a rebalance. A file that it removes still exists on another brick.
+    // True if the request is a step of a rebalance, which moves files between bricks. A file that such a request
+    // removes still exists on another brick.
     bool is_move = false;
     // Returns whether `data_bytes` bytes of file data may be saved. An argument of 0 asks about the small records
     // (attributes and names) of one request. An empty function sets no limit.
@@ -71,9 +74,9 @@ class KeepingScope {
   // Returns Rules::is_move of the calling thread's innermost scope, or false if there is no scope.
   static bool is_move() { return innermost_ != nullptr && innermost_->rules_.is_move; }
 
-  // Fails with ENOSPC if the rules do not allow saving `data_bytes` bytes of data, or a small record if it is 0. Once a
-  // check has passed, all further small records in the scope are allowed, so that a request does not fail between two
-  // of its steps.
+  // Fails with ENOSPC if the rules do not allow saving `data_bytes` bytes of data, or a small record if `data_bytes` is
+  // 0. Once a check has passed, all further small records in the scope are allowed, so that a request does not fail
+  // between two of its steps.
   static Result<void> check_space(uint64_t data_bytes = 0) {
     KeepingScope* const scope = innermost_;
     if (scope == nullptr || !scope->rules_.has_space || (data_bytes == 0 && scope->is_admitted_)) return {};

@@ -13,8 +13,8 @@ namespace voldfs::store::past {
 // If the directory has a quota in `table`, appends its limits to `xattrs` as the attribute wire::kXattrQuotaLimits.
 // `xattrs` is the list of extended attributes that is being saved with the directory's state for a snapshot.
 //
-// Quotas are stored in the volume configuration, which snapshots do not cover and which drops the quota of a removed
-// directory. The saved limits let a restore set the quota again.
+// Quotas are stored in the volume configuration. Snapshots do not cover that configuration, and a quota is dropped from
+// it when the directory is removed. The saved limits let a restore set the quota again.
 inline void append_quota_limits(std::vector<std::byte>& xattrs, const QuotaTable& table, const Id& directory) {
   const auto quota = std::ranges::find(table.limits, directory, &Quota::directory);
   if (quota == table.limits.end()) return;

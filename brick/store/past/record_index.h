@@ -22,14 +22,16 @@ LayerNumbers union_of(const LayerNumbers& a, const LayerNumbers& b);
 // An in-memory index that tells which layers may contain a given record.
 //
 // Each snapshot has a layer, a directory of records (small files) with the old versions of whatever changed before the
-// next snapshot. A reader of snapshot N needs the first record of an item in layer N or later (see keeping_disk.h).
-// Without the index, each read of an old snapshot would have to probe hundreds of layers. Like a Bloom filter, the
-// index may name layers that do not have the record, but it never omits one that does.
+// next snapshot. A reader of snapshot N needs the oldest layer from N on that has a record of the attributes, directory
+// entry or data chunk in question (see keeping_disk.h). Without the index, each read of an old snapshot would have to
+// probe hundreds of layers. Like a Bloom filter, the index may name layers that do not have the record, but it never
+// omits one that does.
 //
-// The index covers only the sealed layers, which rarely change. It is built lazily: the first query about a path lists
-// the path's parent directory in those layers, and stores the hashes of the names in a table. The few records that are
-// added to a sealed layer later are reported through add(). The unsealed layers are the newest one and those involved
-// in a merge. They change all the time, so they are simply part of every answer.
+// The index covers only the "sealed" layers, which are those that rarely change. The index is built lazily: the first
+// query about a path lists the path's parent directory in those layers, and stores the hashes of the names in a table.
+// The few records that are added to a sealed layer later are reported through add(). The unsealed layers are the newest
+// one and those involved in the merge of a deleted snapshot's layer into the previous one. They change all the time, so
+// they are simply part of every answer.
 //
 // Layers::index() creates the index, and Layers discards it whenever the layers or the list of snapshots change.
 // Nothing is stored on disk. Any thread may call any method. Queries may block on the disk, and fail only if
@@ -55,19 +57,20 @@ class RecordIndex {
   // relative to `.voldfs` and may name any layer, because the layer number in it is ignored.
   Result<LayerNumbers> layers_with(uint32_t first, std::string_view path);
 
-  // Returns the layers from `first` on in which the state record `path` may describe a file of fewer than `size` bytes,
-  // or may be a marker (an empty record, which says that the inode is newer than the snapshot). A reader needs these
-  // layers to notice truncations.
+  // Returns the layers from `first` on in which the state record `path` (an inode's saved attributes) may describe a
+  // file of fewer than `size` bytes, or may be a marker (an empty record, which says that the inode is newer than the
+  // snapshot). A reader needs these layers to notice truncations.
   Result<LayerNumbers> layers_with_size_below(uint32_t first, std::string_view path, uint64_t size);
 
-  // Lists the saved entries of one directory; `path` is its RecordPaths::names(). Calls `take` for each name that the
-  // index has from the layers in the range [first, limit), possibly more than once. Returns the layers from `first` on
-  // that the index does not cover, which the caller has to list itself.
+  // Lists the saved entries of one directory; `path` is its RecordPaths::names(), the folder with one record for each
+  // changed entry. Calls `take` for each name that the index has from the layers in the range [first, limit), possibly
+  // more than once. Returns the layers from `first` on that the index does not cover, which the caller has to list
+  // itself.
   Result<LayerNumbers> each_name(uint32_t first, uint32_t limit, std::string_view path,
                                  const std::function<void(std::string_view)>& take);
 
-  // Reports a new record. Call it after the record has been created, while its id is still locked. Returns false if the
-  // index is full, in which case the caller must discard it.
+  // Reports a new record. Call it after the record has been created, while the id of its inode is still locked. Returns
+  // false if the index is full, in which case the caller must discard it.
   bool add(uint32_t layer, std::string_view path);
 
   // Returns the approximate memory that the tables use, in bytes.

@@ -8,18 +8,18 @@ namespace voldfs::store::past {
 // Creates and moves the records of the snapshot store. A record is a small file that contains the old version of
 // something, and it lives in the layer (the directory) of a snapshot. records.h defines the paths and the contents.
 //
-// Copy on write and merges decide which records are needed, and this class takes care of what all records have in
-// common. Each record appears atomically, so a crash never leaves half of one. The class also creates missing parent
-// directories, updates the layer's disk usage, tells the RecordIndex, and makes sure that a record is durable no later
-// than the change that it protects.
+// Copy on write and the merges of layers decide which records are needed, and this class takes care of what all records
+// have in common. Each record appears atomically, so a crash never leaves half of one. The class also creates missing
+// parent directories, updates the layer's disk usage, reports the record to the RecordIndex (which tells readers what
+// each layer contains), and makes sure that a record is durable no later than the change that it protects.
 //
 // A value of up to kLinkedValueMax bytes is stored as the target of a symbolic link, because a single system call then
 // creates the record with its contents. A longer value is written to a temporary file, synced and renamed. An empty
 // record, called a marker, is a hard link of a shared empty file, so that it needs no inode of its own.
 //
-// Past has the only instance. Any thread may call it, but must hold the lock of the record's id if other threads may
-// use the same records. It writes through the calling thread's current Disk, with root's credentials. All paths are
-// relative to `.voldfs`.
+// Past, the state of the snapshot store, has the only instance. Any thread may call the methods, but must hold the lock
+// of the inode's id (Past::ids) if other threads may use the same records. The class writes through the calling
+// thread's current Disk, with root's credentials. All paths are relative to `.voldfs`.
 class RecordWriter {
  public:
   // `dot` is a descriptor of `.voldfs`. Both arguments must outlive this object.
@@ -38,8 +38,8 @@ class RecordWriter {
   Result<void> link(const std::string& from, Layer& layer, const std::string& path);
   Result<void> rename(const std::string& from, Layer& layer, const std::string& path);
 
-  // Notes that there is a new record which may have to be synced. put() and replace() do this themselves. Call it after
-  // link() or rename(), unless crash recovery would create the record again.
+  // Notes that there is a new record which may have to be synced. put() and replace() do this themselves. Call this
+  // method after link() or rename(), unless crash recovery would create the record again.
   void note_record() { ++made_; }
 
   // A change must not become durable before its records do. The journals of ext4 and xfs guarantee that order, so there
@@ -59,6 +59,7 @@ class RecordWriter {
   // `call` again. It never creates the layer's own directory, because that would hide the loss of a layer.
   Result<void> with_folders(Layer& layer, const std::string& path, const std::function<int()>& call);
   int make_marker(const std::string& path);
+  // Writes `value` to a new temporary file or symbolic link, and returns its path.
   Result<std::string> build(std::span<const std::byte> value) const;
   Result<void> sync_records();
 

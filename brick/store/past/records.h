@@ -22,7 +22,7 @@
 // Nothing here takes a lock, and any thread may call it.
 namespace voldfs::store::past {
 
-// The root of the store, and the directory for files that are on their way into a layer.
+// The root of the store, and the directory in which files are prepared before they are moved into a layer.
 inline constexpr char kFolder[] = "past", kTmpFolder[] = "past/tmp";
 // The extended attribute of a layer's directory that stores the layer's estimated disk usage.
 inline constexpr char kXattrUsage[] = "trusted.voldfs.usage";
@@ -72,11 +72,13 @@ class RecordPaths {
 
   // The encoded InodeState at the snapshot, or a marker if the inode was created after the snapshot.
   const std::string& state() const { return state_; }
-  // The removed file itself, which is retained here after it has lost its last name.
+  // The removed file itself, which is retained here after its last hard link has been removed.
   std::string retained_inode() const { return state_ + ".gone"; }
-  // A file handle, by which a reader finds the file after it has lost the name that it had at the snapshot.
+  // A file handle (see name_to_handle_at(2)), by which a reader finds the file after the name that it had at the
+  // snapshot has been renamed or unlinked.
   std::string handle() const { return state_ + kHandleSuffix; }
-  // The offset of a truncation, which a merge writes. See read_truncation_offset().
+  // The offset at which the file was truncated. This record is written when the layer of a deleted snapshot is merged
+  // into this one, and read_truncation_offset() reads it.
   std::string truncation() const { return state_ + ".cut"; }
   // A directory with one record for each changed entry, which says what the name referred to at the snapshot.
   std::string names() const { return state_ + ".names"; }
@@ -105,11 +107,12 @@ Result<uint64_t> read_truncation_offset(int dot, const RecordPaths& paths);
 // Everything that a snapshot saves of an inode, except its data and its directory entries.
 struct InodeState {
   wire::Attr attr{};
-  // `parent` and `name` are a hint at where the inode was linked. `parent` is none if that is unknown.
+  // `parent` and `name` are a hint at where the inode was linked. `parent` is the null id if that is unknown.
   Id parent{};
   std::string name{}, target{};  // `target` is set only for a symbolic link.
   Bytes xattrs{};                // The extended attributes that users see, in the format of wire::append_xattr().
-  // For a directory, the values of the internal attributes kXattrDir and kXattrName.
+  // For a directory, the values of the internal attributes kXattrDir (which says how the directory is spread over the
+  // bricks) and kXattrName (which says that this copy of the directory also serves as a stub for its name).
   Bytes directory{}, name_mark{};
 
   // Reads the state of a live inode, except `parent` and `name`. `fd` may have O_PATH.
@@ -120,8 +123,8 @@ struct InodeState {
   static Result<InodeState> decode(std::span<const std::byte> value);
 };
 
-// Returns the occupant of a directory entry, which is what the name refers to. Its `object` is none if the name does
-// not exist. Its `brick` is set only for a stub (an empty file that points to an inode on another brick).
+// Returns the occupant of a directory entry, which is what the name refers to. The result's `object` is the null id if
+// the name does not exist. Its `brick` is set only for a stub (an empty file that points to an inode on another brick).
 Result<wire::Link> read_occupant(int dir, const char* name);
 // These convert between an occupant and the value of a name's record. A name that does not exist has an empty value.
 Bytes encode_occupant(const wire::Link& occupant);
@@ -131,8 +134,8 @@ Result<wire::Link> decode_occupant(std::span<const std::byte> value);
 Bytes encode_handle(const wire::Handle& handle);
 Result<wire::Handle> decode_handle(std::span<const std::byte> value);
 
-// Returns the id of `path` in the directory `at`, or of `at` itself if the path is empty. The id is none if the inode
-// has no id.
+// Returns the id of `path` in the directory `at`, or of `at` itself if the path is empty. Returns the null id if the
+// inode has no id.
 Result<Id> find_id(int at, const char* path = "");
 // Returns whether this replica's copy of the inode must not be used, because a comparison with the other replicas found
 // it damaged, or because a heal could not repair it.
