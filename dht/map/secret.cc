@@ -28,8 +28,8 @@ Explained<std::vector<uint8_t>> read_secret(const std::string& path) {
     if (errno != ENOENT) return explain(what_happened("open the secret", path));
     return explain(
         "The volume's secret " + path +
-        " is missing. Create it with mode 0600 from the output of `voldctl volume secret VOLUME` on one of the "
-        "servers. If you mount a map file, the secret is stored next to the original map file.");
+        " is missing. Check the name of the volume. If it is correct, create that file with mode 0600 from the output "
+        "of `voldctl volume secret VOLUME` on one of the servers.");
   }
   struct stat st;
   if (::fstat(fd.get(), &st) != 0) return explain(what_happened("stat the secret", path));

@@ -41,7 +41,7 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
   if (!peer.heal->error.empty())
     return say("error", "cannot be healed: " + printable(peer.heal->error),
                "Fix the cause. The heal is retried automatically.");
-  return say("warning", "is still out of sync.", follow);
+  return say("warning", "is still out of sync.", "It is healed automatically while its brick and disk work. " + follow);
 }
 
 Json link_finding(const std::string& volume, const dht::BrickEntry& brick, const BrokenLink& link) {

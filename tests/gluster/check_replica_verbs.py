@@ -112,7 +112,7 @@ def hand_over_and_cut_off(node2: Node, node3: Node) -> None:
     node3.output("umount /srv/second")
     await_state(node3, "degraded")
     volume(node3, "heal vol info summary", 0, "2 of 3")
-    volume(node3, "ok-to-stop node1", 1, "would have 1 of its copies")
+    volume(node3, "ok-to-stop node1", 1, "would keep 1 of its copies")
     volume(node3, "ok-to-stop node2")
 
 

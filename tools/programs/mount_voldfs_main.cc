@@ -23,7 +23,9 @@ constexpr int kUsage = 1;
 constexpr std::chrono::seconds kFailureTimeMin{3};
 constexpr char kUsageText[] =
     "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnvrw] [-N NAMESPACE] "
-    "[-o OPTIONS]\n";
+    "[-o OPTIONS]\n"
+    "Example: mount -t voldfs server1,server2,server3:/vol /mnt\n"
+    "The flags are those of mount(8). See mount.voldfs(8) for the options.\n";
 
 // voldfs from beside this program, as in a build directory, else from where it is installed. Returns only if
 // there is none, with the exit status.

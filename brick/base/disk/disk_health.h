@@ -43,8 +43,8 @@ DiskHealth parse_disk_health(std::string_view text);
 std::string disk_fault(DiskHealth health);
 // What the administrator should do about a fault.
 inline constexpr const char* kDiskFaultRemedy =
-    "Check the kernel log (dmesg). Stop the brick, unmount its file system, repair it (fsck, xfs_repair), and mount it "
-    "read-write.";
+    "Check the kernel log (dmesg), and then repair the file system (fsck, xfs_repair) or replace the disk. To stop and "
+    "restart a replica for that, use `volume reset-brick`. For a brick without replicas, see docs/recovery.md.";
 inline constexpr const char* kErasedRemedy =
     "Another program has removed or replaced files in the brick's .voldfs directory. Stop the brick with `voldctl "
     "volume reset-brick ... start`, move what is left of its directory aside, and then rebuild it from the other "

@@ -11,12 +11,12 @@ VOLDFS_ENUM(Slowness, kNone, kLink, kDisk);
 VOLDFS_ENUM(EntryState, kSettled, kNeedsFsck, kTied, kWithheld, kDamaged);
 VOLDFS_ENUM(EntryContent, kNone, kRanges, kWhole, kTree);
 
-// What a replica knows of its own tree, from the worst candidate for primary to the best.
+// How far a replica's copy can be trusted, in order from the worst candidate for primary to the best.
 VOLDFS_ENUM(Condition,
-            kUnusable,   // blank, partly healed, or a witness: never a primary
-            kLostCache,  // a power loss or a failed sync may have taken what was not synced
-            kInexact,    // it has all that it has acknowledged, and perhaps more: after a kill or a failed update
-            kExact);     // exactly at its position
+            kUnusable,   // The copy is empty, partly healed or a witness's, so the replica cannot become the primary.
+            kLostCache,  // Unsynced changes may have been lost through a power loss or a failed sync.
+            kInexact,    // After a kill or a failed update, the copy has all acknowledged changes, and perhaps more.
+            kExact);     // The copy has exactly the changes up to its position.
 static_assert(Condition::kExact == Condition{3} && EntryContent::kWhole == EntryContent{2});
 
 }  // namespace voldfs::status

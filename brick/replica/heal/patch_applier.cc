@@ -105,9 +105,9 @@ Result<void> PatchApplier::finish() {
 
 std::string PatchApplier::failed_path() const {
   if (failed_.inode.is_none()) return "/.voldfs/replica";
+  // The inode may be staged, so the path of its quarantine entry is preferred.
   if (const auto entry = quarantine_.find_open(failed_.inode); entry && !entry->path.empty())
-    return path_below(entry->path, failed_.name);  // it may be staged
-  // The inode may be staged, so the entry's path is used.
+    return path_below(entry->path, failed_.name);
   return path_below(path_of(tree_, failed_.inode), failed_.name);
 }
 

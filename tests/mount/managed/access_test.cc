@@ -111,7 +111,7 @@ TEST_F(ManagedAccessFaultSlow, BrickWithoutItsDaemon_IsReported_AndFollowsLater)
   }
   const Output status = ctl(nodes_[0], {"volume", "rotate-secret", "vol", "status"});
   EXPECT_THAT(status.out, testing::HasSubstr("may still be valid"));
-  EXPECT_THAT(status.err, testing::Not(testing::HasSubstr("their state is unknown")));
+  EXPECT_THAT(status.err, testing::Not(testing::HasSubstr("state of these bricks is unknown")));
   EXPECT_EQ(ctl(nodes_[0], {"volume", "rotate-secret", "vol", "finish"}).code, 3);
   start_node(nodes_[1]);
   hand_out_secret("client");

@@ -199,7 +199,7 @@ TEST_F(MgmtStatusTest, Status_BrickHangs_IsNeitherUpNorDown) {
   const Output hung = ctl(nodes_[0], {"volume", "status"});
   EXPECT_EQ(hung.code, 3) << hung;
   EXPECT_TRUE(has(hung.out, "?       " + std::to_string(brick)) && has(hung.out, "did not respond in time")) << hung;
-  EXPECT_TRUE(has(hung.err, "These bricks do not respond, so their state is unknown: " + spec(nodes_[0], "vol-brick")))
+  EXPECT_TRUE(has(hung.err, "The state of these bricks is unknown, because they are unreachable: " + spec(nodes_[0], "vol-brick")))
       << hung;
   EXPECT_FALSE(json_of(nodes_[0], {"volume", "status"}, 3).at("about").at("complete"));
   ::kill(brick, SIGCONT);
@@ -228,7 +228,7 @@ TEST_F(MgmtStatusTest, Status_HostIsOff_ItsBricksAreNotCalledDown) {
   const Output off = ctl(nodes_[0], {"volume", "status", "vol"});
   EXPECT_EQ(off.code, 3) << off;
   EXPECT_TRUE(has(off.out, "24200     ? ") && !has(off.out, " N ")) << off;
-  EXPECT_TRUE(has(off.err, "These servers do not respond: " + nodes_[1].address + ". These bricks do not respond"))
+  EXPECT_TRUE(has(off.err, "These peers do not answer: " + nodes_[1].address + ". The state of these bricks"))
       << off;
   EXPECT_TRUE(status("unsure"));
   // A second; more on a busy machine.

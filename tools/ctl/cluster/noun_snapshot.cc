@@ -74,7 +74,8 @@ std::vector<Verb> own_snapshot_verbs() {
        .example = "monday tuesday",
        .run = show_snapshot_diff,
        .note = kNamingSnapshots,
-       .details = "Each line starts with + (added), - (removed), M (modified) or R (renamed).\n"},
+       .details = "Each line starts with + (added), - (removed), M (modified) or R (renamed).\n"
+                  "To compare with the current state of the volume, take a new snapshot first.\n"},
       {.name = "restore",
        .summary = "Roll back a path or the whole volume",
        .forms = {"SNAPSHOT [PATH] [--no-undo]"},

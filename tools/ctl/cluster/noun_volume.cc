@@ -394,6 +394,8 @@ std::vector<Verb> brick_verbs() {
      .forms = {"NAME BRICK start", "NAME BRICK BRICK commit [force]"}, .example = "vol server1:/data/vol start",
      .run = reset_brick, .force = kForceOfNewBricks,
      .note = "To move the replica to a different path, use replace-brick.",
+     .details = "  start   Stop the replica, so that you can repair or replace its disk\n"
+                "  commit  Start the replica again, and heal it in the background\n",
      .condition = ", where each BRICK is the same HOST:/PATH"},
   };
 }
@@ -420,7 +422,7 @@ std::vector<Verb> replica_verbs() {
      .forms = {"NAME [full]", "NAME info [summary|split-brain]", "NAME verify [source HOST:/PATH]"},
      .example = "vol info summary", .run = heal_volume,
      .details = "Replicas heal automatically.\n"
-                "  NAME              Retry failed heals immediately\n"
+                "  (no keyword)      Retry failed heals immediately\n"
                 "  full              Retry failed heals, and then verify\n"
                 "  info              Show each replica's state, backlog and heal progress\n"
                 "  info summary      Show one line for each replica set\n"

@@ -79,17 +79,15 @@ struct MissingCommand {
 };
 
 constexpr MissingCommand kMissingCommands[] = {
-    {"get-state", "To print the state of voldfs as JSON, run `voldctl get-state`."},
-    {"nfs-ganesha", "voldfs does not manage an NFS server. Export a mount of the volume instead."},
+    {"get-state", "voldfs has its state as JSON: voldctl get-state."},
+    {"nfs-ganesha", "voldfs does not manage an NFS server. Export a mount."},
     {"system::", "voldfs has none of glusterd's internal commands."},
-    {"volume barrier", "voldfs has no barrier. To block changes, set the option features.read-only."},
-    {"volume bitrot", "voldfs verifies replicas monthly. To verify them now, run `voldctl volume heal NAME verify`."},
-    {"volume clear-locks", "In voldfs, locks are released when the mount that holds them goes away."},
+    {"volume barrier", "voldfs has no barrier. The option features.read-only stops changes."},
+    {"volume bitrot", "voldfs verifies replicas monthly, or at once with `voldctl volume heal NAME verify`."},
+    {"volume clear-locks", "In voldfs, locks end with the mount that holds them."},
     {"volume geo-replication", "voldfs has no geo-replication. Copy from a mount with rsync."},
-    {"volume statedump",
-     "voldfs does not write state dumps. Use `voldctl get-state`, or /metrics as described in voldmgmt(8)."},
-    {"volume sync",
-     "voldfs does not need this command, because the servers synchronize the cluster state automatically."},
+    {"volume statedump", "voldfs writes no state dumps. See voldctl get-state, and /metrics in voldmgmt(8)."},
+    {"volume sync", "voldfs needs no sync: a node that has lost its state gets it back by itself."},
 };
 
 // The words that can follow `start`, which is empty or a noun and a space.
@@ -122,7 +120,7 @@ Explained<Answer> call_handler(Context& context, const Command& command, const A
   try {
     return command.handler(context, arguments);
   } catch (const std::exception& error) {
-    return explain("A reply or a file has unexpected content: " + cause_of(error) + ".");
+    return explain("An answer or a file could not be used: " + cause_of(error) + ".");
   }
 }
 

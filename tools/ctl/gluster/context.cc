@@ -52,7 +52,7 @@ void Context::note_report(const Report& report) {
 
 tl::unexpected<std::string> Context::misused() {
   is_misused = true;
-  return explain("The arguments are not valid for this command.");
+  return explain("The arguments do not fit this command.");
 }
 
 }  // namespace voldfs::ctl::gluster

@@ -109,10 +109,8 @@ Explained<Answer> heal_action(Context& context, const Arguments& arguments, cons
   if (action == "enable") return heal_sentence("Enable heal on volume " + name + " has been successful \n");
   if (action == "granular-entry-heal enable")
     return heal_sentence("Enable granular entry heal on volume " + name + " has been successful \n");
-  if (arguments.back() == "disable")
-    return explain("Healing cannot be disabled in voldfs, and it always copies only what has changed.");
-  if (arguments[1] == "split-brain")
-    return explain("No file is in split brain. To compare the replicas, run `voldctl volume heal NAME verify`.");
+  if (arguments.back() == "disable") return explain("voldfs always heals, and only what has changed.");
+  if (arguments[1] == "split-brain") return explain("No file is in split brain. See voldctl volume heal NAME verify.");
   return context.misused();
 }
 

@@ -28,8 +28,7 @@ void adopt_host_names(Context& context, const Reading& cluster, const Arguments&
       if (renamed) continue;
       context.note(renamed.error());
     }
-    context.note(
-        fmt::format("{0} is shown under another name. To change that, run: voldctl peer rename {0} {0}", host));
+    context.note(fmt::format("{0} is shown under another name. To change that: voldctl peer rename {0} {0}", host));
   }
 }
 

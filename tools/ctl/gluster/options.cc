@@ -14,7 +14,7 @@ namespace {
 
 using ShownOptions = std::map<std::string, std::string>;
 
-constexpr const char* kNoClusterOptions = "voldfs has no cluster-wide options. Specify a volume.";
+constexpr const char* kNoClusterOptions = "voldfs has no options of the whole cluster. Name a volume.";
 
 // GlusterFS prints the defaults of these options without " (DEFAULT)".
 constexpr std::string_view kUnmarkedDefaults[] = {kAllowOption.key,

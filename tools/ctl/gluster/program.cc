@@ -16,7 +16,7 @@ namespace {
 constexpr int kExitBadOption = 255;
 // Tools read the first line.
 constexpr const char* kVersionText =
-    "glusterfs 10.3\nThis is voldfs " VOLDFS_VERSION ", which imitates the command line of that release.\n";
+    "glusterfs 10.3\nThis is voldfs " VOLDFS_VERSION ", which answers as that release does.\n";
 constexpr std::string_view kIgnoredOptions[] = {"--glusterd-sock", "--inet6",   "--log-file",
                                                 "--log-level",     "--nolog",   "--secure-mgmt",
                                                 "--timeout",       "--wignore", "--wignore-partition"};

@@ -118,8 +118,7 @@ Arguments with_plain_amounts(Context& context, Arguments words) {
     words[percent_at] = std::to_string(*percent);
   }
   if (const auto amount = is_limit && words.size() > 3 ? glusterfs_amount(words[3], is_size) : std::nullopt) {
-    if (*amount > kQuotaLimitMax)
-      context.note(fmt::format("The limit was reduced to {}, which is the maximum in voldfs.", kQuotaLimitMax));
+    if (*amount > kQuotaLimitMax) context.note(fmt::format("The limit is {}, the most in voldfs.", kQuotaLimitMax));
     words[3] = fmt::format("{}{}", std::min(*amount, kQuotaLimitMax), is_size ? "B" : "");
   }
   return words;

@@ -111,9 +111,8 @@ Explained<Answer> accept_snapshot_settings(Context& context, const Arguments& ar
     const auto* const setting = std::ranges::find(kSnapshotSettings, arguments[i], &SnapshotSetting::key);
     if (setting == std::end(kSnapshotSettings)) return context.misused();
     if (arguments[i + 1] != setting->value)
-      return explain(
-          fmt::format("In voldfs, {} is always {}. To set a schedule, use `snapshot config VOLUME keep 24x1h,30x1d`.",
-                      setting->key, setting->value));
+      return explain(fmt::format("In voldfs, {} is always {}. For a schedule: snapshot config VOLUME keep 24x1h,30x1d.",
+                                 setting->key, setting->value));
     config.add(setting->tag, arguments[i + 1]);
     if (setting->is_limit) limits.insert(setting->key);
     const std::string scope = has_volume ? arguments[0] : "System";
@@ -240,7 +239,7 @@ Explained<Answer> snapshot_activate(Context& context, const Arguments& arguments
 
 Explained<Answer> snapshot_deactivate(Context& context, const Arguments& arguments) {
   auto answer = pretend_activation(context, "deactivate", "snapDeactivate", arguments);
-  if (answer) context.note("The snapshot can still be read. To hide .snaps, set the option features.uss to off.");
+  if (answer) context.note("The snapshot can still be read. `features.uss off` hides .snaps.");
   return answer;
 }
 

@@ -13,8 +13,7 @@ Explained<void> check_bricks_started(const Json& result) {
   for (const Json& brick : result.value("pending", Json::array())) {
     const std::string trouble = brick.at("trouble");
     if (!trouble.empty())
-      return explain(
-          fmt::format("The change was made, but brick {} is offline. {}", brick.value("brick", ""), trouble));
+      return explain(fmt::format("The change is made, but brick {} is not up. {}", brick.value("brick", ""), trouble));
   }
   return {};
 }
@@ -66,7 +65,7 @@ Explained<Answer> renew_replica(Context& context, const std::string& verb, const
 
 Explained<Answer> volume_create(Context& context, const Arguments& arguments) {
   const auto last = arguments.end() - 1, transport = std::find(arguments.begin() + 1, last, "transport");
-  if (transport != last && transport[1] != "tcp") return explain("voldfs supports only the tcp transport.");
+  if (transport != last && transport[1] != "tcp") return explain("voldfs has only the transport tcp.");
   if (const auto placed = place_bricks(context, "create", arguments); !placed) return explain(placed.error());
   const std::string& name = arguments[0];
   Answer answer{fmt::format("volume create: {}: success: please start the volume to access data\n", name)};
@@ -92,15 +91,13 @@ Explained<Answer> add_brick(Context& context, const Arguments& arguments) {
 }
 
 Explained<Answer> volume_replace_brick(Context& context, const Arguments& arguments) {
-  return renew_replica(
-      context, "replace-brick", arguments,
-      "As in GlusterFS, this command does not work on a Distribute volume. Use `voldctl volume replace-brick`.");
+  return renew_replica(context, "replace-brick", arguments,
+                       "GlusterFS refuses this on a Distribute volume. Use voldctl volume replace-brick.");
 }
 
 Explained<Answer> volume_reset_brick(Context& context, const Arguments& arguments) {
-  return renew_replica(
-      context, "reset-brick", arguments,
-      "This command requires replicas. To replace the disk of this brick, use `voldctl volume replace-brick`.");
+  return renew_replica(context, "reset-brick", arguments,
+                       "To give a brick an empty disk, use voldctl volume replace-brick.");
 }
 
 Explained<Answer> log_rotate(Context& context, const Arguments& arguments) {

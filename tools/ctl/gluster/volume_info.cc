@@ -47,8 +47,7 @@ std::map<std::string, size_t> snapshot_counts(Context& context, const Json& volu
       if (reading && reading->live(brick).online)
         counts[name] = std::max(counts[name], reading->live(brick).snapshots->list.size());
     }
-    if (!counts.contains(name))
-      context.note("No brick of volume " + name + " responds, so its snapshot count is shown as 0.");
+    if (!counts.contains(name)) context.note("No brick of volume " + name + " answers, so its snapshots count as 0.");
   }
   return counts;
 }

@@ -43,7 +43,7 @@ Explained<StatusQuery> parse_status_query(Context& context, const Arguments& arg
   const std::set<std::string> kinds = {"clients", "detail", "tasks"};
   query.kind = expand_abbreviation(*word++, kinds);
   if (!kinds.contains(query.kind))
-    return explain("voldfs does not support the status type " + query.kind + ". Use detail, clients or tasks.");
+    return explain("voldfs has no status of " + query.kind + "; there are: detail, clients, tasks.");
   if (word != arguments.end()) return context.misused();
   return query;
 }

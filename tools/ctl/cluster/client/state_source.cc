@@ -295,8 +295,8 @@ std::string Reading::note() const {
   const auto add = [&](const char* what, const std::vector<std::string>& names) {
     if (!names.empty()) text += (text.empty() ? "" : " ") + std::string(what) + listed(names) + ".";
   };
-  if (status.has_value()) add("These servers do not respond: ", status->missing);
-  add("These bricks do not respond, so their state is unknown: ", unsure_bricks());
+  if (status.has_value()) add("These peers do not answer: ", status->missing);
+  add("The state of these bricks is unknown, because they are unreachable: ", unsure_bricks());
   return text;
 }
 

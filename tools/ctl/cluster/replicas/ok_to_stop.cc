@@ -24,7 +24,7 @@ Explained<std::string> node_named(const Place& place, const Reading& reading, co
     }
   }
   return explain(quote_for_message(host) +
-                 " is not a node of this cluster. To list the servers, run: voldctl pool list.");
+                 " is not a node of this cluster. To list the nodes, run: voldctl pool list.");
 }
 
 }  // namespace
@@ -48,7 +48,7 @@ std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, 
     if (id == primary.id || primary.peer(id).state == status::PeerState::kInSync) ++copies;
   }
   if (copies < primary.view->min_in_sync)
-    return fmt::format("{} would have {} of its copies in sync, but requires {}", subject, copies,
+    return fmt::format("{} would keep {} of its copies in sync, and needs {}", subject, copies,
                        primary.view->min_in_sync);
   if (std::ranges::any_of(stopping, [&](const Id& id) { return set.may_have_only_sound_copy(id, stopping); }))
     return subject + " would be left only with copies that have unrepaired damage or that differ without a majority";

@@ -120,8 +120,9 @@ Explained<Report> stop_replica(const Place& place, const std::string& name, cons
   auto report = changed("reset-brick", name,
                         change_volume(place, kRequestOp<mgmt::SetReplicaOffline>, name, {.bricks = Arguments{text}}));
   if (!report) return report;
-  report->text +=
-      fmt::format("Replace its disk, and then run: voldctl volume reset-brick {0} {1} {1} commit\n", name, text);
+  report->text += fmt::format(
+      "Repair or replace the brick's disk, mount it, and then run: voldctl volume reset-brick {0} {1} {1} commit\n",
+      name, text);
   return await_outstanding(place, name, std::move(*report),
                            [&](const Reading& reading, const Json& brick, Outstanding& left) {
                              for (const Json& replica : instances_of(brick)) {

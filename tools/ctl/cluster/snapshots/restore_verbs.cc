@@ -112,8 +112,8 @@ Report report_of_restore(const VolumeSnapshots& from, const std::string& path, c
     report.text += done.missing_quotas.empty() ? ": nothing differed\n" : ": only quotas differed\n";
     return report;
   }
-  report.text += fmt::format("\nPaths restored: {}. Paths removed: {}. Data copied: {}.\n", done.names_restored,
-                             done.names_removed, bytes_text(done.copied_bytes));
+  report.text += fmt::format("\nMissing paths restored: {}. Newer paths removed: {}. Data copied: {}.\n",
+                             done.names_restored, done.names_removed, bytes_text(done.copied_bytes));
   const std::string& resolved = done.preview.path;
   if (done.undo) {
     report.note = fmt::format(

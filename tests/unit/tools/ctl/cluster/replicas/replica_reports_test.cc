@@ -58,7 +58,7 @@ TEST(OkToStop, ReplicaThatHealsOrHasJustDied_DoesNotCount) {
   healing.peer(2)["state"] = "healing";
   dead.kill(2);
   for (const ReportedSet& set : {healing, dead}) {
-    EXPECT_THAT(set.needs("b"), HasSubstr("1 of its copies in sync, but requires 2"));
+    EXPECT_THAT(set.needs("b"), HasSubstr("1 of its copies in sync, and needs 2"));
     EXPECT_EQ(set.needs("c"), "");
   }
 }

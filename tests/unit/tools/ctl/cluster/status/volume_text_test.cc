@@ -54,7 +54,7 @@ TEST(VolumeTextTest, Status_Online_SaysWhatIsKnown) {
   reading.status = {{bricks.get<status::Bricks>()}};
   EXPECT_FALSE(reading.complete());
   EXPECT_EQ(reading.note(),
-            "These bricks do not respond, so their state is unknown: server:/hangs, server:/unreachable, server:/untold.");
+            "The state of these bricks is unknown, because they are unreachable: server:/hangs, server:/unreachable, server:/untold.");
   reading.state["volumes"]["vol"]["started"] = false;
   EXPECT_TRUE(reading.complete());
 }
