@@ -80,11 +80,13 @@ class Disk {
   // The ctime that clients are to see of `path` in `at`, or of `at` if the path is empty. `own` is what stat(2) has
   // just returned. They differ where another replica was primary at the last change.
   MUST_USE virtual timespec reported_ctime(int at, const char* path, const timespec& own) = 0;
-  // Call before a request relies on the attributes or entries of `path` in `at`, or of `at`. If another program has
-  // touched it, a replica set compares its copies first. EIO: this one has lost. `ctime`: as `own` above, or null.
+  // Verifies an inode before a request relies on its attributes or entries. The inode is `path` in `at`, or `at` if the
+  // path is empty. If another program has modified it in the brick, the replica set first compares its copies. Fails
+  // with EIO if the local copy turns out to be the damaged one. `ctime` is what stat(2) has just returned, or null.
   virtual Result<void> vouch(int at, const char* path, const timespec* ctime) = 0;
-  // For a mover, which keeps what this copy has and removes all. A replica set compares the inode's attributes, its
-  // entries, and these bytes. EBUSY: try again. EIO: the copies differ, and none is known to be sound.
+  // Compares the inode's attributes, its entries and the bytes [begin, end) among the replicas. A rebalance calls this,
+  // because it moves the local copy and then removes all copies. Fails with EBUSY if the caller should try again, and
+  // with EIO if the copies differ and none is known to be intact.
   virtual Result<void> check_copies(int fd, uint64_t begin, uint64_t end) = 0;
   // Call before a client learns in another way than by pread() what these bytes are. A replica set makes its copies
   // agree on them, if a blackout has left that open.
