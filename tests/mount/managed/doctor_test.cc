@@ -143,7 +143,7 @@ TEST_F(DoctorTest, Peers_PortOfTheLogIsClosed_ProbeSaysItToo) {
   EXPECT_THAT(probe.err, HasSubstr("Check that its port 24106 is reachable"));
   EXPECT_THAT(findings(nodes_[0]),
               AllOf(HasSubstr("peers: Port 24106 of server 127.0.0.3 (127.0.0.3), which replicates the cluster "
-                              "configuration, is not reachable from this server, although port 24107 is. "
+                              "state, is not reachable from this server, although port 24107 is. "
                               "-> Open port 24106"),
                     HasSubstr("peers: This server has not received the cluster state yet. -> ")));
   ASSERT_EQ(shell("ip rule del pref 5").code, 0);
