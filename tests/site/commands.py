@@ -20,6 +20,8 @@ ADVISES_REPEATING = re.compile(r"[Tt]ry again|in the meantime\. Run the command 
                                r"|Give the command again|A mount that has died counts")
 KILLED_WRITER = re.compile(r"can count as open for 20 seconds"
                            r"|count as a writer for 20 s")
+# These refusals of a snapshot also advise trying again, but the test does not, so that a retry cannot hide them.
+NEVER_REPEATED = re.compile(r"The bricks of the volume are being changed|Too many renames are in progress")
 TRY_AGAIN_S = 40  # An administrator follows that advice for so long.
 
 
@@ -44,7 +46,7 @@ def after(seconds: float) -> Callable[[], bool]:
 def is_worth_repeating(site: Site, errors: str) -> bool:
     if KILLED_WRITER.search(errors):
         return "old" in site.conditions  # Only a brick of 0.4.0 does not end the session of a killed restore early.
-    return bool(ADVISES_REPEATING.search(errors))
+    return bool(ADVISES_REPEATING.search(errors)) and not NEVER_REPEATED.search(errors)
 
 
 def persist(site: Site, *words: str, kill_when: Callable[[], bool] | None = None) -> Answer | None:

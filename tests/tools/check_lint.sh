@@ -90,7 +90,6 @@ Mutex<LockLevel::kLeaf> checked;  // not a std::mutex
 const char *text = "a \" std::mutex", *raw = R"x(")
 std::mutex)x";
 std::mutex_like similar;
-std::mutex marked;  // plain mutex: a library requires this type
 END
 tools/lint --quick >"$work/said" 2>&1 || fail "a file without a plain mutex is refused: $(<"$work/said")"
 
@@ -102,8 +101,7 @@ while IFS= read -r line; do
 	echo "$line" >fuse/c.cc
 	expect_mutex "fuse/c.cc:1: error: .* std::mutex" --quick
 done <<'END'
-std::mutex without_reason;  // plain mutex:
-std::mutex not_a_comment; const char* text = "// plain mutex: a reason";
+std::mutex before_a_comment;  // a comment
 const char* url = "http://host"; std::mutex after_slashes;
 char quote = '"'; std::mutex between_quotes; char other = '"';
 int one = 1'000; std::mutex between_numbers; int two = 2'000;
