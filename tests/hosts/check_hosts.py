@@ -25,7 +25,13 @@ FIPS_POLICY = (f"{POLICY}SignatureAlgorithms = {FIPS_ALGORITHMS}\nClientSignatur
 
 
 def files_on(brick: Path) -> set[str]:
-    return {path.name for path in brick.iterdir() if path.is_file() and path.stat().st_size > 0}
+    def has_data(path):
+        try:
+            return path.is_file() and path.stat().st_size > 0
+        except FileNotFoundError:  # A rebalance has just moved the file away.
+            return False
+
+    return {path.name for path in brick.iterdir() if has_data(path)}
 
 
 def leases(work: Path, build: Build) -> None:

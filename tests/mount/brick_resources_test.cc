@@ -92,8 +92,9 @@ TEST(SharedDescriptorsFault, DataIsLost_FsyncOfEachOpenTells) {
     ASSERT_EQ(volume.brick_status(0).at("open_descriptors"), 1);
     ASSERT_EQ(fails(::fsync(opens[0].get())), 0);
     std::string data(65'536, 'x');
-    ASSERT_EQ(::pwrite(opens[0].get(), data.data(), data.size(), 0), std::ssize(data));
+    // The disk fails before the write, because otherwise an early writeback could save the data.
     ASSERT_EQ(write_file(volume.disk_memory() / "all", 64U << 20U), ENOSPC);
+    ASSERT_EQ(::pwrite(opens[0].get(), data.data(), data.size(), 0), std::ssize(data));
     const iovec again{data.data(), data.size()};
     EXPECT_LT(by_write ? ::pwritev2(opens[0].get(), &again, 1, 0, RWF_DSYNC) : ::fsync(opens[0].get()), 0);
     fs::remove(volume.disk_memory() / "all");
