@@ -33,8 +33,8 @@ class Disk:
     def connect(self) -> None:
         """Prepares what lies between the image and the loop device."""
 
-    def mount(self) -> None:
-        mount_image(self.image, self.directory, 4096)
+    def mount(self, options: str = "defaults") -> None:
+        mount_image(self.image, self.directory, 4096, options)
 
     def unmount(self) -> None:
         """Returns when the file system and its caches are gone, so no other mount namespace may have it."""
@@ -72,8 +72,8 @@ class SpinningDisk(Disk):
         path.touch()
         self.drive = Drive(str(path), self.image)
 
-    def mount(self) -> None:
-        self.drive.mount(self.directory)
+    def mount(self, options: str = "defaults") -> None:
+        self.drive.mount(self.directory, options)
 
     def discard(self) -> None:
         self.drive.remove()

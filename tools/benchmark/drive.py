@@ -57,11 +57,11 @@ def check(what: str, result: int) -> None:
         raise machine.Failed(f"{what}: {os.strerror(ctypes.get_errno())}")
 
 
-def mount_image(image_fd: int, directory: str, sector_bytes: int) -> None:
+def mount_image(image_fd: int, directory: str, sector_bytes: int, options: str = "defaults") -> None:
     """Through a new loop device, which goes with the mount."""
     device, path = machine.attach_loop(image_fd, sector_bytes)
     try:
-        machine.run("mount", path, directory)
+        machine.run("mount", "-o", options, path, directory)
     finally:
         os.close(device)
 
@@ -84,10 +84,10 @@ class Drive:
             os.close(channel)
         os.stat(path)  # waits for the server
 
-    def mount(self, directory: str) -> None:
+    def mount(self, directory: str, options: str = "defaults") -> None:
         image = os.open(self.path, os.O_RDWR | os.O_DIRECT)
         try:
-            mount_image(image, directory, SECTOR_BYTES)
+            mount_image(image, directory, SECTOR_BYTES, options)
         finally:
             os.close(image)
 

@@ -12,6 +12,9 @@ from ..replica.switch import address
 from ..replica.target import ReplicaSet
 
 DISK_GIB, DISK_INODES = 1024, 1_000_000
+# By default ext4 reads all block bitmaps, starting at a random time within 5 s of a mount. Their 512 seeks would fall
+# into the row of whichever system is ready by then. Linux has this option since 5.13.
+MOUNT_OPTIONS = "no_prefetch_block_bitmaps"
 LOOK_S = 0.2  # between two looks at all processes, which are dear
 LISTENING = "0A"  # in /proc/net/tcp
 
@@ -80,7 +83,7 @@ class Site:
         """Turns their delay on afterwards, so the replay of ext4's journal takes no time."""
         self.set_delayed(False)
         for disk in self.disks:
-            disk.mount()
+            disk.mount(MOUNT_OPTIONS)
         self.set_delayed(True)
 
     def boot(self) -> None:
