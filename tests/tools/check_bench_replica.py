@@ -78,6 +78,8 @@ class SlowDiskTest(unittest.TestCase):
         cells, goals = slow_disk_table.line("blackout", {"voldfs": [5, 5, 21], "glusterfs": [10]})
         self.assertEqual((cells["advantage"], goals), (2, {"under 20": False}))
         self.assertEqual(slow_disk_table.line("create-cold", {"voldfs": [5], "glusterfs": [10]}).cells["advantage"], .5)
+        self.assertEqual(slow_disk_table.line("write-4k-image-fsync", {"voldfs": [8], "glusterfs": [10]}).goals,
+                         {"advantage 0.9": False})
 
     def test_bad_options_are_refused(self) -> None:
         for words in ("--converged", "--replica=3", "--row=tar-x", "--seat=all", "--quota", "--mgmt", "--scale"):

@@ -27,7 +27,7 @@ def run_rows(site: Site, rows: list[str], sizes: Sizes) -> Iterator[tuple[str, f
     try:
         site.create()
         work = Work(site, sizes)
-        work.fill()
+        work.fill(ROWS[row] for row in rows)
         for row in rows:
             site.make_cold()
             yield row, ROWS[row].measure(work)

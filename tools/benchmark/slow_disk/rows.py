@@ -4,7 +4,7 @@ import mmap
 import os
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
@@ -43,14 +43,23 @@ class Work:
         self.directories = [site.top / f"{number // 20}/{number}" for number in range(sizes.directories)]
         self.files = [f"{each}/page{number}" for each in self.directories for number in range(FILES_OF_A_DIRECTORY)]
 
-    def fill(self) -> None:
+    def fill(self, rows: Iterable["Row"]) -> None:
+        """Makes the files that these rows need."""
+        for make in dict.fromkeys(make for row in rows for make in row.needs):
+            make(self)
+
+    def make_tree(self) -> None:
         for directory in self.directories:
             directory.mkdir(parents=True)
         with ThreadPoolExecutor(THREADS) as pool:
             list(pool.map(store, self.files))
+
+    def make_image(self) -> None:
         with open(self.image, "xb", buffering=0) as file:
             for gib in range(self.sizes.image_gib):
                 os.posix_fallocate(file.fileno(), gib << 30, 1 << 30)
+
+    def make_written(self) -> None:
         with open(self.written, "xb", buffering=0) as file:
             file.writelines([BLOCK] * self.sizes.written_mib)
             os.fsync(file)
@@ -139,15 +148,19 @@ class Work:
 class Row(NamedTuple):
     label: str
     measure: Callable[[Work], float]
+    needs: tuple[Callable[[Work], None], ...]  # what makes its files
     is_cost: bool = False  # less is better
     value_max: float | None = None
+    advantage_min: float | None = None  # over GlusterFS
 
 
 ROWS = {
-    "small-read-cold": Row("read cold small files, files/s", Work.read_small),
-    "create-cold": Row("create in cold directories, files/s", Work.create_small),
-    "write-4k-image": Row("write 4 KiB to an image, calls/s", Work.write_image),
-    "write-4k-image-fsync": Row("the same with fsync, calls/s", Work.write_image_synced),
+    "small-read-cold": Row("read cold small files, files/s", Work.read_small, (Work.make_tree,)),
+    "create-cold": Row("create in cold directories, files/s", Work.create_small, (Work.make_tree,)),
+    "write-4k-image": Row("write 4 KiB to an image, calls/s", Work.write_image, (Work.make_image,)),
+    "write-4k-image-fsync": Row("the same with fsync, calls/s", Work.write_image_synced, (Work.make_image,),
+                                advantage_min=0.9),
     # The last one, because it leaves the volume unhealed.
-    "blackout": Row("return from a blackout, s", Work.return_from_blackout, is_cost=True, value_max=20),
+    "blackout": Row("return from a blackout, s", Work.return_from_blackout,
+                    (Work.make_tree, Work.make_image, Work.make_written), is_cost=True, value_max=20),
 }

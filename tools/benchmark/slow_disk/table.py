@@ -5,7 +5,7 @@ import json
 import statistics
 
 from ..drive import BYTES_PER_S, SEEKS_PER_S
-from ..network.table import VERDICTS, Line, cell, quotient
+from ..network.table import VERDICTS, Line, at_least, cell, quotient
 from ..replica.target import AGAINST
 from .rounds import Results
 from .rows import ROWS, THREADS
@@ -21,6 +21,8 @@ def line(name: str, rounds: dict[str, list[float]]) -> Line:
     cells = {"voldfs": own, "glusterfs": medians.get("glusterfs"), "advantage": advantage("glusterfs")}
     if AGAINST in medians:
         cells |= {"other": medians[AGAINST], "over other": advantage(AGAINST)}
+    if row.advantage_min is not None:
+        return Line(cells, {f"advantage {row.advantage_min}": at_least(cells["advantage"], row.advantage_min)})
     if row.value_max is None:
         return Line(cells, {})
     return Line(cells, {f"under {row.value_max}": None if own is None else max(rounds["voldfs"]) < row.value_max})
