@@ -138,7 +138,7 @@ class ScaleTest(unittest.TestCase):
             done = bench("--scale=100,1000", "--settle=0", f"--json={output.name}")
             self.assertEqual(done.returncode, 0, done.stderr)
             rows = json.load(output)["scale"]
-        self.assertEqual(len(rows), 11)
+        self.assertEqual(len(rows), 15)
         for label, row in rows.items():
             self.assertGreater(min(row["cells"]["100"], row["cells"]["1,000"]), 0, label)
 

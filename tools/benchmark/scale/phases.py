@@ -4,8 +4,10 @@ import os
 import random
 import sys
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import NamedTuple
 
 from .. import machine
@@ -14,7 +16,7 @@ from .site import REPLICAS, Daemon, Site, wait_long
 
 FILES_OF_A_DIRECTORY, FAN_OUT = 20, 50
 FILES_MIN = FILES_OF_A_DIRECTORY
-BLACKOUT_CREATES = 200
+BLACKOUT_CHANGES = 200
 
 
 class Sample(NamedTuple):
@@ -23,6 +25,7 @@ class Sample(NamedTuple):
     change_s: float | None  # until a change has succeeded; None: clients need not wait, or there are none
     healthy_s: float
     peak_mib: float  # of any replica
+    adopted_s: float | None = None  # until all directories are adopted
 
 
 @dataclass
@@ -38,6 +41,12 @@ def directory_of(file: int) -> str:
     return f"{number // FAN_OUT // FAN_OUT}/{number // FAN_OUT % FAN_OUT}/{number % FAN_OUT}"
 
 
+def scattered(site: Site, name: str) -> list[str]:
+    """The paths that are changed before a blackout, all over the tree."""
+    files = random.Random(name).choices(range(site.files), k=BLACKOUT_CHANGES)
+    return [f"{directory_of(file)}/{name}{number}" for number, file in enumerate(files)]
+
+
 def fill(site: Site) -> float:
     """Writes the files into the first brick. Returns the seconds."""
     begun, brick = time.monotonic(), site.brick(0)
@@ -45,6 +54,8 @@ def fill(site: Site) -> float:
         if file % FILES_OF_A_DIRECTORY == 0:
             os.makedirs(directory := f"{brick}/{directory_of(file)}")
         os.mknod(f"{directory}/file{file}")
+    for path in scattered(site, "empty"):
+        (brick / path).mkdir()
     machine.run("sync", "--file-system", str(brick))
     return time.monotonic() - begun
 
@@ -72,8 +83,10 @@ def adoption(site: Site) -> Sample:
     begun = time.monotonic()
     site.create()
     sample = recovery(site, begun, has_outage=False)
+    site.await_adoption([*map(directory_of, range(0, site.files, FILES_OF_A_DIRECTORY)), *scattered(site, "empty")])
+    adopted_s = time.monotonic() - begun
     site.mount()
-    return sample
+    return sample._replace(adopted_s=adopted_s, peak_mib=max(sample.peak_mib, site.take_peak_mib()))
 
 
 def failover(site: Site) -> Sample:
@@ -83,14 +96,14 @@ def failover(site: Site) -> Sample:
     return recovery(site, begun, has_outage=True)
 
 
-def blackout(site: Site) -> Sample:
+def blackout(site: Site, change: Callable[[Path], None], name: str) -> Sample:
     site.stop()  # so that the tree is old
     site.mount_disks()
     site.command("start")
     site.await_health()
     site.mount()
-    for number, file in enumerate(random.Random(0).choices(range(site.files), k=BLACKOUT_CREATES)):
-        (site.top / directory_of(file) / f"new{number}").touch()
+    for path in scattered(site, name):
+        change(site.top / path)
     site.black_out()
     site.mount_disks()
     begun = time.monotonic()
@@ -111,7 +124,13 @@ def replaced_disk(site: Site) -> Sample:
     return sample
 
 
-PHASES = {"adoption": adoption, "failover": failover, "blackout": blackout, "replaced disk": replaced_disk}
+PHASES: dict[str, Callable[[Site], Sample]] = {
+    "adoption": adoption,
+    "failover": failover,
+    "blackout after creates": lambda site: blackout(site, Path.touch, "new"),
+    "blackout after removals": lambda site: blackout(site, Path.rmdir, "empty"),
+    "replaced disk": replaced_disk,
+}
 
 
 def measure(daemon: Daemon, work: str, root_fd: int, mount_options: str, sizes: list[int], settle_s: float) -> Results:

@@ -15,6 +15,7 @@ from ..disk import Disk, black_out, end_processes
 from ..rebalance.files import WrongResult
 
 REPLICAS = 3
+ID_XATTR = "trusted.voldfs.id"
 WAIT_MAX_S = 6 * 3600
 POLL_MIN_S, POLL_MAX_S, POLL_PART = 0.05, 2, 0.02  # of the time so far, so that looking costs little
 SPARE_INODES, SPARE_GIB = 50_000, 8
@@ -87,6 +88,23 @@ class Site:
         """Does not trust the status alone: each disk must hold as many inodes as there are files."""
         wait_long("a healthy set", lambda: min(map(self.inodes, range(REPLICAS))) >= self.files and self.is_healthy())
 
+    def is_adopting(self) -> bool:
+        """Whether the primary knows of a directory that is not adopted yet, or is looking for one."""
+        primary = self.primary_status()
+        return bool(primary["adopting"] or any(job["kind"] == "adoption" for job in primary.get("jobs", [])))
+
+    def await_adoption(self, directories: list[str]) -> None:
+        """Does not trust the status alone, which knows only the directories that the brick has met: each one must have
+        its id on each disk."""
+        waiting = [self.brick(replica) / directory for directory in directories for replica in range(REPLICAS)]
+
+        def is_done() -> bool:
+            while waiting and waiting[-1].exists() and ID_XATTR in os.listxattr(waiting[-1]):
+                waiting.pop()
+            return not waiting and not self.is_adopting()
+
+        wait_long("the end of the adoption", is_done)
+
     def pid(self, replica: int) -> int:
         return int((self.brick(replica) / ".voldfs/lock").read_text())
 
@@ -99,10 +117,14 @@ class Site:
                     found.append(pid)
         return found
 
+    def primary_status(self) -> Any:
+        for brick in self.command("status")["bricks"].values():
+            if brick.get("replica", {}).get("role") == "primary":
+                return brick
+        raise WrongResult("the set has no primary")
+
     def primary(self) -> int:
-        bricks = self.command("status")["bricks"].values()
-        (pid,) = (each["pid"] for each in bricks if each.get("replica", {}).get("role") == "primary")
-        return list(map(self.pid, range(REPLICAS))).index(pid)
+        return list(map(self.pid, range(REPLICAS))).index(self.primary_status()["pid"])
 
     def note_memory(self) -> None:
         """Is due before a replica ends."""

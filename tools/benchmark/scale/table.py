@@ -6,7 +6,8 @@ from ..network.table import VERDICTS, Line, cell, quotient
 from .phases import FILES_OF_A_DIRECTORY, PHASES, Results
 
 PEAK_MAX_MIB = 200
-FIGURES = {"change_s": "until a change, s", "healthy_s": "until healthy, s", "peak_mib": "peak memory, MiB"}
+FIGURES = {"change_s": "until a change, s", "healthy_s": "until healthy, s", "adopted_s": "until adopted, s",
+           "peak_mib": "peak memory, MiB"}
 
 
 def line(values: dict[int, float], sizes: list[int], is_memory: bool = False, has_goals: bool = True) -> Line:
@@ -38,10 +39,10 @@ def text(results: Results) -> str:
     if not all(results.was_idle):
         out.append("The machine was not idle.")
     table = lines(results)
-    out += ["", f"{'files':38}" + "".join(f"{title:>12}" for title in next(iter(table.values())).cells)]
+    out += ["", f"{'files':44}" + "".join(f"{title:>12}" for title in next(iter(table.values())).cells)]
     for label, (cells, goals) in table.items():
         verdicts = "".join(f"  {goal}: {VERDICTS[met]}" for goal, met in goals.items())
-        out.append(f"{label:38}" + "".join(f"{cell(value):>12}" for value in cells.values()) + verdicts)
+        out.append(f"{label:44}" + "".join(f"{cell(value):>12}" for value in cells.values()) + verdicts)
     return "\n".join([*out, "", "growth: from the first size to the last. Nothing may grow faster than the files."])
 
 
