@@ -13,6 +13,7 @@ TOOLS = Path(__file__).resolve().parents[2] / "tools"
 BUILD = sys.argv.pop(1)
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(TOOLS))
+from benchmark.converged.requests import Requests  # noqa: E402
 from benchmark.replica import rounds  # noqa: E402
 from benchmark.scale import table as scale_table  # noqa: E402
 from benchmark.slow_disk import table as slow_disk_table  # noqa: E402
@@ -51,7 +52,8 @@ class ReplicaTest(unittest.TestCase):
 
     def test_converged_measures_each_seat_behind_a_gigabit_port(self) -> None:
         for words in ("--seat=all", "--converged --replica=3", "--converged --row=tar-x", "--rate=1gbit", "--sets=3",
-                      "--converged --rate=200", "--converged --rate=0mbit", "--converged --sets=0"):
+                      "--converged --rate=200", "--converged --rate=0mbit", "--converged --sets=0", "--ethernet",
+                      "--file-system=xfs", "--converged --file-system=zfs", "--converged --many=1"):
             self.assertEqual(bench(*words.split()).returncode, 2, words)
         with tempfile.NamedTemporaryFile() as output:
             done = bench("--converged", "--quick", "--rounds=1", "--settle=0", "--targets=voldfs", "--row=*-stream",
@@ -71,6 +73,28 @@ class ReplicaTest(unittest.TestCase):
             results = json.load(output)
         self.assertLess(results["converged"]["primary"]["write-stream"]["cells"]["voldfs"], 13)
         self.assertGreaterEqual(sum(results["ports"]["primary"]["write-stream"]["voldfs"]), 2)
+
+    def test_a_change_is_two_round_trips_and_a_question_one(self) -> None:
+        before = Requests(5, {"create": 5})
+        opened = Requests(45, {"create": 15, "write": 10, "open": 10, "read": 10, "release": 10})
+        self.assertEqual(opened.since(before, 10).round_trips(), 5)
+        self.assertEqual(opened._replace(sent=55).since(before, 10).round_trips(), 6)
+
+    def test_converged_counts_requests_over_ethernet_on_xfs(self) -> None:
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--converged", "--quick", "--rounds=1", "--settle=0", "--targets=voldfs", "--seat=secondary",
+                         "--ethernet", "--file-system=xfs", "--row=*-tree", "--row=append-log", "--row=php-session",
+                         "--row=clone-image", f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            results = json.load(output)
+        self.assertEqual(results["rounds"]["tcp"], "MTU 1,500 and cubic")
+        self.assertGreater(results["converged"]["secondary"]["clone-image"]["cells"]["voldfs"], 0)
+        counts = {row: targets["voldfs"]["cells"] for row, targets in results["requests"]["secondary"].items()}
+        for row in ("rsync-tree", "cp-tree"):
+            self.assertEqual(counts[row]["create"], 1, row)
+            self.assertGreaterEqual(counts[row]["round trips"], 4, row)
+        for row in ("append-log", "php-session"):
+            self.assertGreaterEqual(counts[row]["requests"], 1, row)
 
 
 class SlowDiskTest(unittest.TestCase):
@@ -101,8 +125,15 @@ class SnapshotsTest(unittest.TestCase):
         self.assertEqual([cells[key] for key in ("one/none", "many/one", "none/against")], [0.4, None, 2])
         self.assertEqual(goals, {"keeps 0.5": False})
 
+    def test_only_shared_blocks_have_goals_for_first_changes(self) -> None:
+        for row, goals in (("first-4k", {"keeps 0.6": True}), ("truncate", {"no data is copied": False})):
+            rounds = {"none": [100], "one": [65_536]}
+            self.assertEqual(snapshots_table.line(row, rounds, shares_blocks=True).goals, goals)
+            self.assertEqual(snapshots_table.line(row, rounds).goals, {})
+
     def test_bad_options_are_refused(self) -> None:
-        for words in ("--slow-disk", "--replica=3", "--row=tar-x", "--targets=glusterfs", "--names=0", "--rounds=0"):
+        for words in ("--slow-disk", "--replica=3", "--row=tar-x", "--targets=glusterfs", "--names=0", "--rounds=0",
+                      "--many=-1", "--ethernet"):
             self.assertEqual(bench("--snapshots", words).returncode, 2, words)
 
     def test_each_volume_runs_each_row(self) -> None:
@@ -112,7 +143,7 @@ class SnapshotsTest(unittest.TestCase):
             done = bench("--snapshots", "--quick", "--rounds=1", "--names=60", "--settle=0", f"--json={output.name}")
             self.assertEqual(done.returncode, 0, done.stderr)
             results = json.load(output)
-        self.assertEqual((len(results["snapshots"]), list(results["pauses_ms"])), (12, ["20", "60"]))
+        self.assertEqual((len(results["snapshots"]), list(results["pauses_ms"])), (13, ["20", "60"]))
         for name, row in (results["snapshots"] | results["pauses_ms"]).items():
             self.assertGreater(min(row["cells"].values()), 0, name)
 

@@ -18,6 +18,10 @@ IMAGE_GIB = 8  # of a file system, sparse
 IDLE = 0.15  # of its time, is what daemons without work take
 QUIET_S = 0.2
 LOOP_TRIES = 50  # for a free loop device: others take them too
+MKFS = {"ext4": ("mkfs.ext4", "-q", "-F", "-I", "512", "-E", "lazy_itable_init=0,lazy_journal_init=0"),
+        "xfs": ("mkfs.xfs", "-q", "-f", "-m", "reflink=1"),
+        "btrfs": ("mkfs.btrfs", "-q", "-f")}
+SHARING_FILE_SYSTEMS = ("xfs", "btrfs")  # whose files can share blocks
 ADDRESS = "192.0.2.1"  # on the loopback interface of the network namespace, for what refuses 127.0.0.0/8
 
 
@@ -76,6 +80,10 @@ def attach_loop(image_fd: int, sector_bytes: int = 4096) -> tuple[int, str]:
 
 
 def fresh_ext4(root_fd, directory, gib=IMAGE_GIB):
+    return fresh_file_system(root_fd, directory, gib, "ext4")
+
+
+def fresh_file_system(root_fd: int, directory: str, gib: int, kind: str) -> str:
     """Mounts a new file system, of an image without a name in the directory `root_fd`."""
     os.mkdir(directory)
     image = os.open(".", os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC, 0o600, dir_fd=root_fd)
@@ -83,8 +91,8 @@ def fresh_ext4(root_fd, directory, gib=IMAGE_GIB):
         os.truncate(image, gib << 30)
         device, path = attach_loop(image)
         try:
-            run("mkfs.ext4", "-q", "-F", "-I", "512", "-E", "lazy_itable_init=0,lazy_journal_init=0", path)
-            run("mount", "-t", "ext4", path, directory)
+            run(*MKFS[kind], path)
+            run("mount", "-t", kind, path, directory)
         finally:
             os.close(device)
     finally:

@@ -13,6 +13,9 @@ WITH_URING = "uring"  # the one part that does not have the kernel's default
 PARTS = {
     "converged": ["--converged", ROUNDS],
     WITH_URING: ["--converged", "--seat=secondary", ROUNDS],
+    "ethernet": ["--converged", "--ethernet", "--seat=secondary", ROUNDS],
+    "xfs": ["--converged", "--file-system=xfs", "--seat=secondary", ROUNDS],
+    "btrfs": ["--converged", "--file-system=btrfs", "--seat=secondary", ROUNDS],
     "wire": ["--converged", "--rate=200mbit", "--row=write-stream*", ROUNDS],
     "sets": ["--converged", "--rate=200mbit", "--row=write-stream*", "--sets=3", "--seat=all", ROUNDS],
     "cpu": ["--converged", "--rate=10gbit", "--row=write-stream", "--seat=secondary", ROUNDS],
@@ -20,6 +23,8 @@ PARTS = {
     "replica": ["--replica=3", "--encrypted", "--names=1000", ROUNDS],
     "quota": ["--replica=3", "--encrypted", "--quota", "--row=create", "--row=rename", "--row=write-1m", ROUNDS],
     "snapshots": ["--snapshots", "--names=100000", ROUNDS],
+    "snapshots-xfs": ["--snapshots", "--file-system=xfs", ROUNDS],
+    "snapshots-btrfs": ["--snapshots", "--file-system=btrfs", ROUNDS],
     "network": ["--rtt=0.5ms", "--targets=voldfs-tls,glusterfs", ROUNDS],
     "local": ["--targets=local,voldfs,glusterfs", "--threads=1", "--sections=names,data,shared", ROUNDS],
     "rebalance": ["--rebalance", "--row=foreground-large", ROUNDS],

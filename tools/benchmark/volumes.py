@@ -7,6 +7,7 @@ import shutil
 import socket
 import subprocess
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
@@ -29,6 +30,7 @@ class Machine(Protocol):
     def answers(self, host: str, port: int) -> bool: ...
     def wait_for(self, what: str, condition: Callable[[], bool]) -> None: ...
     def fresh_ext4(self, root_fd: int, directory: str, gib: int) -> str: ...
+    def fresh_file_system(self, root_fd: int, directory: str, gib: int, kind: str) -> str: ...
     def unmount(self, directory: str) -> None: ...
     def drop_caches(self) -> None: ...
     def sync(self) -> None: ...
@@ -178,18 +180,43 @@ class Voldfs(Volume):
                   "limits": [f"{version} {limited} {limit_bytes} 0 0 0"]}
         write_map(self.map_file, document | {"version": version, "quotas": quotas})
 
+    def set_option(self, key: str, value: str) -> int:
+        """Returns the version of the new map, which the next mount passes on to the replicas."""
+        document = json.loads(Path(self.map_file).read_text())
+        version: int = document["version"] + 1
+        write_map(self.map_file, document | {"version": version, "options": document["options"] | {key: value}})
+        return version
+
+    def has_map(self, version: int) -> bool:
+        """Whether all primaries have it."""
+        found = [each for brick in range(len(self.paths))
+                 for each in re.findall(r"^voldfs_brick_map_version\{.*\} (\d+)$", self.exposition(brick), re.M)]
+        return set(found) == {str(version)}
+
     def pid(self, brick: int) -> int:
         return int(Path(self.paths[brick], ".voldfs/lock").read_text())
 
-    def metrics(self, brick: int) -> dict[str, str]:
-        """Those named voldfs_replica_*, without that prefix. Empty: the replica does not answer."""
+    def exposition(self, brick: int) -> str:
+        """Its metrics as Prometheus gets them. Empty: the replica does not answer."""
         with self.host_of(brick), suppress(ConnectionError), socket.socket(socket.AF_UNIX) as connection:
             sockets = Path("/proc/thread-self/net/unix").read_text()
             if name := re.search(rf"@(voldfs/brick/{self.bricks[brick].id}/\S+)", sockets):
                 connection.connect("\0" + name[1])
                 connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                return dict(re.findall(r"^voldfs_replica_(\w+)\{.*\} (\S+)$", connection.makefile().read(), re.M))
-        return {}
+                return connection.makefile().read()
+        return ""
+
+    def metrics(self, brick: int) -> dict[str, str]:
+        """Those named voldfs_replica_*, without that prefix."""
+        return dict(re.findall(r"^voldfs_replica_(\w+)\{.*\} (\S+)$", self.exposition(brick), re.M))
+
+    def operations(self) -> Counter[str]:
+        """How many of each the primaries have run."""
+        pattern = r'^voldfs_brick_operation_microseconds_count\{.*operation="(\w+)".*\} (\d+)$'
+        counts: Counter[str] = Counter()
+        for brick in range(len(self.paths)):
+            counts.update({name: int(count) for name, count in re.findall(pattern, self.exposition(brick), re.M)})
+        return counts
 
     def leader(self) -> int:
         return max(range(REPLICAS), key=lambda brick: self.metrics(brick).get("serving") == "1")

@@ -1,5 +1,6 @@
 """What applications do in one mount's directory, and the goals."""
 
+import fcntl
 import itertools
 import json
 import os
@@ -10,11 +11,12 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
 from ..rebalance.files import MIB, WrongResult
+from .tree import Tree
 
 FOLDERS = 10
 PAGE = random.Random(0).randbytes(9000)
@@ -22,6 +24,7 @@ BLOCK = random.Random(1).randbytes(MIB)
 WRITER_HEAD_START_S = 0.5
 WRITER_FILE_MIB = 256
 STREAMED_FILES = 16
+LINE_BYTES, SESSION_BYTES = 100, 1000
 
 
 class Sizes(NamedTuple):
@@ -29,6 +32,7 @@ class Sizes(NamedTuple):
     file_mib: int
     pages: int
     rate_mbit: int  # of a port
+    image_mib: int
 
 
 class Done(NamedTuple):
@@ -54,9 +58,14 @@ def store(path: str, syncs: bool = False) -> None:
             os.fsync(file)
 
 
+def numbered(number: int, size: int) -> bytes:
+    return b"%020d" % number + BLOCK[20:size]
+
+
 class Work:
-    def __init__(self, top: Path, sizes: Sizes) -> None:
-        self.top, self.sizes = top, sizes
+    def __init__(self, top: Path, sizes: Sizes, tree: Tree) -> None:
+        self.top, self.sizes, self.tree = top, sizes, tree
+        self.golden_image = top.parent / "golden-image"  # It serves all mounts and rounds.
         self.pages = [f"{top}/{n % FOLDERS}/page{n}" for n in range(sizes.pages)]
         random.Random(2).shuffle(self.pages)  # so that nobody can read ahead
         for folder in range(FOLDERS):
@@ -83,11 +92,28 @@ class Work:
 
     def remove_clone(self) -> None:
         """The sync keeps its pages from being written during the next row."""
-        with suppress(FileNotFoundError), open(self.top / "clone", "rb") as file:
+        with open(self.top / "clone", "rb") as file:
             os.fsync(file)
             if file.read() != BLOCK * self.sizes.file_mib:
                 raise WrongResult("the copy differs from the large file")
             os.unlink(file.name)
+
+    def make_golden_image(self) -> None:
+        if not self.golden_image.exists():
+            with open(self.golden_image, "xb", buffering=0) as file:
+                file.writelines(numbered(number, MIB) for number in range(self.sizes.image_mib))
+                os.fsync(file)
+
+    def copy_image(self) -> Done:
+        return timed(self.sizes.image_mib,
+                     lambda: subprocess.run(["cp", self.golden_image, self.top / "guest"], check=True))
+
+    def check_image(self) -> None:
+        with open(self.top / "guest", "rb") as file:
+            os.fsync(file)
+            if any(file.read(MIB) != numbered(number, MIB) for number in range(self.sizes.image_mib)) or file.read():
+                raise WrongResult("the copy differs from the image")
+        os.unlink(file.name)
 
     def read_stream(self) -> Done:
         def read() -> None:
@@ -176,6 +202,50 @@ class Work:
     def create_beside_writer(self) -> Done:
         return self.beside_writer(lambda n: store(f"{self.top}/2/new{n}"))
 
+    def make_tree(self) -> None:
+        self.tree.make()
+
+    def commit_tree(self) -> None:
+        self.tree.commit()
+
+    def rsync_tree(self) -> Done:
+        return timed(self.tree.files, lambda: self.tree.rsync(self.top / "tree"))
+
+    def check_out_tree(self) -> Done:
+        return timed(self.tree.files, lambda: self.tree.check_out(self.top / "tree"))
+
+    def copy_tree(self) -> Done:
+        return timed(self.tree.files, lambda: self.tree.copy(self.top / "tree"))
+
+    def check_tree(self) -> None:
+        self.tree.check_and_remove(self.top / "tree")
+
+    def append_lines(self) -> Done:
+        def append(number: int) -> None:
+            with open(self.top / "log", "ab", buffering=0) as file:
+                file.write(numbered(number, LINE_BYTES))
+
+        return repeat(self.sizes.pages, append)
+
+    def check_log(self) -> None:
+        if (self.top / "log").read_bytes() != b"".join(numbered(n, LINE_BYTES) for n in range(self.sizes.pages)):
+            raise WrongResult("the log is not as it was written")
+
+    def update_session(self) -> Done:
+        """Makes the system calls of PHP's handler for sessions in files."""
+        def update(number: int) -> None:
+            file = os.open(self.top / "session", os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX)
+                found = os.pread(file, os.fstat(file).st_size, 0)
+                if found != (numbered(number - 1, SESSION_BYTES) if number else b""):
+                    raise WrongResult("the session is not as it was written")
+                os.pwrite(file, numbered(number, SESSION_BYTES), 0)
+            finally:
+                os.close(file)
+
+        return repeat(self.sizes.pages, update)
+
 
 class Row(NamedTuple):
     run: Callable[[Work], Done]
@@ -185,13 +255,27 @@ class Row(NamedTuple):
     rest_s: float = 0  # before it
     is_bulk: bool = False  # counts MiB
     is_alone: bool = True  # otherwise its CPU time cannot be told
+    prepare: Callable[[Work], None] | None = None  # neither timed nor counted
+    check: Callable[[Work], None] | None = None  # likewise
+    switch: str = ""  # an option of voldfs that is on for this row only
+    round_trips_max: float | None = None  # for a file
+    requests_max: float | None = None  # for an operation
+
+    @property
+    def is_counted(self) -> bool:
+        return bool(self.round_trips_max or self.requests_max)
+
+
+def tree_row(run: Callable[[Work], Done], prepare: Callable[[Work], None], round_trips_max: float) -> Row:
+    return Row(run, is_cold=True, prepare=prepare, check=Work.check_tree, round_trips_max=round_trips_max)
 
 
 ROWS = {
     "write-stream": Row(Work.write_stream, 0.95, is_bulk=True),
-    "write-stream-x4": Row(Work.write_streams, is_bulk=True),
-    "copy-large": Row(Work.clone, 4, ("write-stream",), is_cold=True, is_bulk=True),
-    "copy-large-synced": Row(Work.clone_and_sync, None, ("write-stream",), is_cold=True, is_bulk=True),
+    "write-stream-x4": Row(Work.write_streams, 1.1, is_bulk=True),
+    "copy-large": Row(Work.clone, 4, ("write-stream",), is_cold=True, is_bulk=True, check=Work.remove_clone),
+    "copy-large-synced": Row(Work.clone_and_sync, None, ("write-stream",), is_cold=True, is_bulk=True,
+                             check=Work.remove_clone),
     "read-stream": Row(Work.read_stream, 1.2, ("write-stream",), is_cold=True, is_bulk=True),
     "read-4k-direct": Row(Work.read_direct, 1.5, ("write-stream",)),
     "read-4k-direct-x16": Row(Work.read_direct_x16, 2, ("write-stream",)),
@@ -205,7 +289,16 @@ ROWS = {
     "small-read-again": Row(Work.read_pages_thrice, 3, ("create-x16", "small-read-cold"), rest_s=4),
     "small-read-beside-writer": Row(Work.read_beside_writer, 2, ("create-x16",), is_cold=True, is_alone=False),
     "create-beside-writer": Row(Work.create_beside_writer, 4, is_alone=False),
+    "rsync-tree": tree_row(Work.rsync_tree, Work.make_tree, 11),
+    "git-checkout": tree_row(Work.check_out_tree, Work.commit_tree, 4),
+    "cp-tree": tree_row(Work.copy_tree, Work.make_tree, 4),
+    "append-log": Row(Work.append_lines, is_cold=True, check=Work.check_log, requests_max=3),
+    "php-session": Row(Work.update_session, is_cold=True, requests_max=5),
+    "clone-image": Row(Work.copy_image, 30, is_cold=True, is_bulk=True, prepare=Work.make_golden_image,
+                       check=Work.check_image, switch="brick.reflink-copies"),
 }
+SHARING_ROWS = ("clone-image",)  # Only file systems that share blocks run these by default, and have goals for them.
+PROGRAMS = {"*-4k-*": "fio", "busy-*": "fio", "rsync-*": "rsync", "git-*": "git"}  # that rows need
 # Further goals, by Mbit/s, seat and row.
 RATIOS_MIN = {(200, "secondary", "write-stream"): 1.6, (200, "primary", "write-stream"): 1.6,
               (10_000, "secondary", "write-stream"): 1.1}

@@ -17,6 +17,7 @@ NETWORK = "198.51.100"
 VNET_HEADER_BYTES = 10
 DESTINATION = slice(VNET_HEADER_BYTES + 16, VNET_HEADER_BYTES + 20)  # of an IPv4 packet
 PROBES = 100
+IP_MTU, TCP_CONGESTION = 14, 13
 
 
 def address(host: int) -> str:
@@ -85,6 +86,19 @@ class Switch:
                 client.recv(1)
                 trips.append(time.monotonic() - begun)
         return trips
+
+    def describe_tcp(self) -> str:
+        """Says what the kernel has chosen for a connection between two servers."""
+        with self.on(1):
+            listener = socket.create_server((address(1), 0))
+        with self.on(2):
+            client = socket.socket()
+        with listener, client:
+            client.connect(listener.getsockname())
+            with listener.accept()[0] as server:
+                names = {each.getsockopt(socket.IPPROTO_TCP, TCP_CONGESTION, 16).split(b"\0")[0].decode()
+                         for each in (client, server)}
+            return f"MTU {client.getsockopt(socket.IPPROTO_IP, IP_MTU):,} and {'/'.join(sorted(names))}"
 
     def measure_rtt_s(self) -> float:
         return statistics.median(self._round_trips_s())

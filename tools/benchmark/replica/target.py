@@ -34,6 +34,7 @@ class Place(NamedTuple):
     encryption: str | None = "off"  # of voldfs; None: its default
     quota: bool = False
     sets: int = 1  # on the same hosts and disks
+    file_system: str = "ext4"  # of the disks
 
 
 class ReplicaSet:
@@ -70,7 +71,8 @@ class ReplicaSet:
 
     def start(self) -> None:
         for host in self.hosts:
-            self.machine.fresh_ext4(self.place.root_fd, os.path.dirname(self.brick(host)), DISK_GIB)
+            self.machine.fresh_file_system(self.place.root_fd, os.path.dirname(self.brick(host)), DISK_GIB,
+                                           self.place.file_system)
         self.volume.serve([f"{address(host)}:{self.brick(host, number)}"
                            for number in range(self.place.sets) for host in self.hosts])
         os.mkdir(self.mount)

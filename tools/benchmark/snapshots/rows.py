@@ -24,7 +24,7 @@ PIECE_BYTES = 256 << 10  # what a first overwrite keeps
 class Sizes(NamedTuple):
     files: int  # of a row
     file_mib: int
-    snapshots: int  # of the volume with many
+    snapshots: int  # of the volume with many; 0 leaves it out
     pause_files: tuple[int, ...]
 
 
@@ -70,15 +70,18 @@ def expect_content(path: str, wanted: bytes) -> None:
 class Work:
     """The files of one round on one volume. No row changes what another one changes."""
 
-    def __init__(self, volume: Volume, number: int, sizes: Sizes) -> None:
+    def __init__(self, volume: Volume, number: int, sizes: Sizes, needed: set[str]) -> None:
+        """Makes the image, and those of the other files and trees that are `needed`."""
         self.volume, self.sizes, self.top = volume, sizes, volume.top / f"round{number}"
-        self.small, self.doomed, self.unborn = (make_directories(self.top / name, sizes.files)
+        self.top.mkdir()
+        self.small, self.doomed, self.unborn = (make_directories(self.top / name, sizes.files * (name in needed))
                                                 for name in ("small", "doomed", "old"))
         with ThreadPoolExecutor(FILL_THREADS) as pool:
             list(pool.map(store, self.small + self.doomed))
-        self.image, self.large, self.log = self.top / "image", self.top / "large", self.top / "log"
-        for path, mib in ((self.image, sizes.file_mib), (self.large, sizes.file_mib), (self.log, 1)):
-            append(path, mib)
+        self.image, self.large, self.log, self.cut = (self.top / name for name in ("image", "large", "log", "cut"))
+        for path in (self.image, self.large, self.log, self.cut):
+            if path == self.image or path.name in needed:
+                append(path, 1 if path == self.log else sizes.file_mib)
         self.overwritten: set[Path] = set()
 
     def leave_records(self) -> None:
@@ -91,7 +94,9 @@ class Work:
             return str(self.volume.newest_snapshot() / Path(path).relative_to(self.volume.top))
 
         expect_content(then(self.image), BLOCK * self.sizes.file_mib)
-        for path in (self.small[-1], self.doomed[-1]):
+        if self.cut.exists():
+            expect_content(then(self.cut), BLOCK * self.sizes.file_mib)
+        for path in self.small[-1:] + self.doomed[-1:]:
             expect_content(then(path), PAGE)
 
     def read_large(self) -> float:
@@ -119,6 +124,14 @@ class Work:
 
     def remove(self) -> float:
         return rate(os.unlink, self.doomed)
+
+    def truncate(self) -> float:
+        """Returns the most KiB that any replica's disk has written for it."""
+        before = self.volume.servers.written_kib()
+        with open(self.cut, "r+b", buffering=0) as file:
+            file.truncate(0)
+            os.fsync(file)
+        return max(now - then for now, then in zip(self.volume.servers.written_kib(), before))
 
     def overwrite(self, path: Path, offsets: Sequence[int], size: int, again: bool) -> float:
         if again and path not in self.overwritten:
@@ -166,20 +179,24 @@ class Row(NamedTuple):
     label: str
     measure: Callable[[Work], float]
     kept_min: float | None = None  # the rate with one snapshot, divided by that with none
+    needs: str = ""  # the name of a file or tree of Work
+    kept_min_sharing: float | None = None  # replaces kept_min on a file system that shares blocks
 
 
+TRUNCATE = "truncate"
 COMPARED = {
-    "read-large": Row("read a large file, MiB/s", Work.read_large, 0.85),
-    "read-small": Row("read small files, files/s", Work.read_small, 0.85),
-    "create-old": Row("create in old directories, files/s", Work.create_in_old, 0.85),
+    "read-large": Row("read a large file, MiB/s", Work.read_large, 0.85, "large"),
+    "read-small": Row("read small files, files/s", Work.read_small, 0.85, "small"),
+    "create-old": Row("create in old directories, files/s", Work.create_in_old, 0.85, "old"),
     "create-new": Row("create in new directories, files/s", Work.create_in_new, 0.85),
-    "append-large": Row("append to one file, MiB/s", Work.append_large, 0.85),
-    "append-small": Row("append once to each file, files/s", Work.append_small, 0.85),
-    "remove": Row("remove, files/s", Work.remove, 0.5),
-    "first-4k": Row("first overwrite of 4 KiB, calls/s", Work.overwrite_randomly),
+    "append-large": Row("append to one file, MiB/s", Work.append_large, 0.85, "log"),
+    "append-small": Row("append once to each file, files/s", Work.append_small, 0.85, "small"),
+    "remove": Row("remove, files/s", Work.remove, 0.5, "doomed"),
+    "first-4k": Row("first overwrite of 4 KiB, calls/s", Work.overwrite_randomly, kept_min_sharing=0.6),
     "second-4k": Row("second overwrite of 4 KiB, calls/s", partial(Work.overwrite_randomly, again=True), 0.8),
-    "first-1m": Row("first overwrite in order, MiB/s", Work.overwrite_in_order),
-    "second-1m": Row("second overwrite in order, MiB/s", partial(Work.overwrite_in_order, again=True), 0.8),
+    "first-1m": Row("first overwrite in order, MiB/s", Work.overwrite_in_order, needs="large"),
+    "second-1m": Row("second overwrite in order, MiB/s", partial(Work.overwrite_in_order, again=True), 0.8, "large"),
+    TRUNCATE: Row("truncate, KiB that a disk writes", Work.truncate, needs="cut"),
     "memory": Row("a replica's peak memory, MiB", lambda work: work.volume.peak_mib()),
 }
 PAUSE = "pause"

@@ -13,15 +13,20 @@ from ..replica.target import Place
 from ..scale.site import Daemon
 from ..volumes import REPLICAS
 
+SECTORS_WRITTEN = 6  # the field in a block device's stat
 DaemonMaker = Callable[[str, str, str], Daemon]  # of the programs, a directory and an address
 
 
 class Servers:
     def __init__(self, place: Place, make_daemon: DaemonMaker, first_host: int, gib: int, inodes: int) -> None:
         self.place, self.hosts = place, range(first_host, first_host + REPLICAS)
-        self.disks = [Disk(place.root_fd, f"{place.work}/disk{host}", gib, inodes) for host in self.hosts]
-        self.daemons = [make_daemon(place.programs, disk.directory, address(host))
-                        for host, disk in zip(self.hosts, self.disks)]
+        self.disks = [f"{place.work}/disk{host}" for host in self.hosts]  # where they are mounted
+        for disk in self.disks:
+            if place.file_system == "ext4":  # Only ext4 has a fixed number of inodes.
+                Disk(place.root_fd, disk, gib, inodes)
+            else:
+                machine.fresh_file_system(place.root_fd, disk, gib, place.file_system)
+        self.daemons = [make_daemon(place.programs, disk, address(host)) for host, disk in zip(self.hosts, self.disks)]
         for host, daemon in zip(self.hosts, self.daemons):
             with place.switch.on(host):
                 daemon.start()
@@ -32,13 +37,20 @@ class Servers:
         with self.place.switch.on(self.hosts[0]):
             return self.daemons[0].ctl(*arguments)
 
+    def written_kib(self) -> list[float]:
+        """What each disk has written so far, after a sync."""
+        machine.run("sync", "--file-system", *self.disks)
+        devices = [machine.run("findmnt", "--noheadings", "--output=SOURCE", disk).strip() for disk in self.disks]
+        return [int(Path("/sys/class/block", Path(device).name, "stat").read_text().split()[SECTORS_WRITTEN]) / 2
+                for device in devices]
+
 
 class Volume:
     """Healthy, and mounted at `top`."""
 
     def __init__(self, servers: Servers, name: str) -> None:
         self.servers, self.name, self.top = servers, name, Path(servers.place.work, name)
-        self.bricks = [Path(disk.directory, name) for disk in servers.disks]
+        self.bricks = [Path(disk, name) for disk in servers.disks]
         self.snapshots = 0
         bricks = [f"{address(host)}:{brick}" for host, brick in zip(servers.hosts, self.bricks)]
         servers.ctl("volume", "create", name, "replica", str(REPLICAS), *bricks, "force")
