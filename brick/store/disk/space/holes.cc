@@ -1,18 +1,13 @@
 #include "brick/store/disk/space/holes.h"
 
 #include <fcntl.h>
-#include <linux/fiemap.h>
-#include <linux/fs.h>
 #include <linux/magic.h>
-#include <sys/ioctl.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <cstddef>
-#include <span>
 
+#include "brick/base/disk/extent_map.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/magic_link.h"
@@ -20,7 +15,6 @@
 namespace voldfs::store {
 namespace {
 
-constexpr uint32_t kExtentsAskedMax = 32;
 constexpr uint64_t kExtentBlockBytes = 4096;
 
 // FIEMAP refuses a descriptor with O_PATH. Only XFS preallocates by itself, so only there is an open worth its cost.
@@ -39,24 +33,14 @@ uint64_t unallocated_bytes(int fd, uint64_t offset, uint64_t size) {
   if (offset > INT64_MAX || size > INT64_MAX - offset) return size;
   const uint64_t end = offset + size;
   uint64_t holes = 0;
-  while (offset < end) {
-    alignas(fiemap) std::array<std::byte, sizeof(fiemap) + kExtentsAskedMax * sizeof(fiemap_extent)> buffer{};
-    auto* const map = reinterpret_cast<fiemap*>(buffer.data());
-    map->fm_start = offset;
-    map->fm_length = end - offset;
-    map->fm_extent_count = kExtentsAskedMax;
-    if (::ioctl(fd, FS_IOC_FIEMAP, map) != 0) {
-      const off_t hole = ::lseek(fd, static_cast<off_t>(offset), SEEK_HOLE);
-      if (hole >= 0) offset = std::min(static_cast<uint64_t>(hole), end);
-      break;
-    }
-    const uint64_t asked = offset;
-    for (const fiemap_extent& extent :
-         std::span(static_cast<fiemap_extent*>(map->fm_extents), map->fm_mapped_extents)) {
-      holes += std::clamp<uint64_t>(extent.fe_logical, offset, end) - offset;
-      offset = std::clamp<uint64_t>(extent.fe_logical + extent.fe_length, offset, end);
-    }
-    if (map->fm_mapped_extents < kExtentsAskedMax || offset == asked) break;
+  const auto walked = walk_extent_map(fd, offset, end, [&](const MappedExtent& extent) {
+    holes += extent.begin - offset;
+    offset = extent.end;
+    return true;
+  });
+  if (!walked) {
+    const off_t hole = ::lseek(fd, static_cast<off_t>(offset), SEEK_HOLE);
+    if (hole >= 0) offset = std::min(static_cast<uint64_t>(hole), end);
   }
   return holes + (end - offset);
 }

@@ -1,5 +1,6 @@
 #include "brick/store/disk/space/room.h"
 
+#include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/zfs.h"
 #include "brick/store/disk/space/holes.h"
 
@@ -31,7 +32,8 @@ void take_fuller(struct statvfs& disk, const Room& room, uint32_t min_free_perce
 
 // ZFS never writes in place.
 bool is_allocated(int fd, uint64_t offset, uint64_t size) {
-  return !is_on_zfs(fd) && unallocated_bytes(fd, offset, size) == 0;
+  return !is_on_zfs(fd) && unallocated_bytes(fd, offset, size) == 0 &&
+         next_shared(fd, offset, offset + size) == offset + size;
 }
 
 }  // namespace voldfs::store

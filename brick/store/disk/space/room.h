@@ -17,7 +17,8 @@ struct Room {
 // Puts the blocks of `room` into `disk` if they are nearer to `min_free_percent`, and likewise its inodes.
 void take_fuller(struct statvfs& disk, const Room& room, uint32_t min_free_percent);
 
-// Whether the file has blocks for the whole range, written or preallocated. False also if that cannot be told.
+// Returns whether the file has blocks of its own for the whole range, written or preallocated. Blocks that it shares
+// with a clone do not count. The result is also false if that cannot be told.
 bool is_allocated(int fd, uint64_t offset, uint64_t size);
 
 }  // namespace voldfs::store
