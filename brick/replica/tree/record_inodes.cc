@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/extents.h"
+#include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/attributes/xattr.h"
@@ -235,7 +236,7 @@ Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset,
   const KeyedInode file{fd, *key};
   RecordedChange change(recorder, {data_item(*key, offset, offset + size)}, {file});
   if (auto begun = change.begin(*key); !begun) return begun;
-  if (::fallocate(fd, mode, offset, size) == 0) {
+  if (fallocate_unshared(fd, mode, offset, size) == 0) {
     return change.record({.op = TreeUpdate::Op::kAllocate,
                           .argument = static_cast<uint32_t>(mode),
                           .offset = static_cast<uint64_t>(offset),

@@ -203,7 +203,8 @@ Result<void> op_fallocate(Call& call) {
     const store::HoleGuard hole = guard_hole(call, *file, may_extend ? body->offset : 0);
     store::CountedInode counted(&call.store.quotas(), file->fd());
     if (auto room = admit_allocation(call.store, counted, *body); !room) return room;
-    if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;
+    if (auto done = store::allocate(call.store, *file, body->mode, body->offset, body->length, caller); !done)
+      return done;
   }
   auto entry = store::entry_of(call.store, *file);
   if (!entry) return fail(entry.error());

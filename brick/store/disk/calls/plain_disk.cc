@@ -10,6 +10,7 @@
 
 #include <cstdio>
 
+#include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/sync_file_system.h"
 #include "brick/store/disk/calls/magic_link.h"
 #include "brick/store/disk/calls/xattrat.h"
@@ -88,7 +89,9 @@ ssize_t PlainDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* 
 
 int PlainDisk::ftruncate(int fd, off_t size) { return ::ftruncate(fd, size); }
 int PlainDisk::truncate(int fd, off_t size) { return ::truncate(MagicLink(fd).c_str(), size); }
-int PlainDisk::fallocate(int fd, int mode, off_t offset, off_t size) { return ::fallocate(fd, mode, offset, size); }
+int PlainDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
+  return fallocate_unshared(fd, mode, offset, size);
+}
 
 void PlainDisk::store_mapped(const InodeKey&, uint64_t, std::span<const std::byte>,
                              const std::function<void()>& change) {
