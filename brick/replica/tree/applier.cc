@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/sync_file_system.h"
 #include "brick/base/encoding.h"
 #include "brick/base/system_call.h"
@@ -195,15 +196,25 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Tr
   return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
 }
 
-Result<void> repeat_with_reserve(SecondaryReserve& reserve, const TreeUpdate& update,
+// A large write is a user's data, and so is one that fails because its blocks are shared on this replica. The primary
+// may have admitted any number of those, since they need no space there.
+bool is_user_data(DescriptorCache& descriptors, const TreeUpdate& update) {
+  constexpr uint64_t kRecordBytesMax = 4096;
+  if (update.size > kRecordBytesMax) return true;
+  const uint64_t end = update.offset + update.size;
+  const auto fd = descriptors.get_writable(update.inodes[0].key);
+  return fd && next_shared(*fd, update.offset, end) < end;
+}
+
+Result<void> repeat_with_reserve(SecondaryReserve& reserve, DescriptorCache& descriptors, const TreeUpdate& update,
                                  const SecondaryReserve::Change& call) {
   using enum TreeUpdate::Op;
   using enum store::Reserve::Purpose;
-  // A larger write is a user's data, which must leave the last part of the reserve for removals.
-  constexpr uint64_t kRecordBytesMax = 4096;
   reserve.refill();
   if (update.op != kWrite && update.op != kStore && update.op != kAllocate) return reserve.run(kUpkeep, call);
-  return reserve.run_repeatable(update.size > kRecordBytesMax ? kNewName : kUpkeep, call);
+  if (auto done = call(); done != fail(ENOSPC)) return done;
+  // A user's data must leave the last part of the reserve for removals.
+  return reserve.run_again(is_user_data(descriptors, update) ? kNewName : kUpkeep, call);
 }
 
 // A power loss can leave holes in the files that a primary maps, and a heal treats a short hole as zeros. Allocating
@@ -252,7 +263,8 @@ Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> 
     notes.begin(occupant(tree_, *descriptors_, decoded->inodes[0].key, decoded->name).value_or(InodeKey()));
   if (makes_inode(*decoded)) notes.begin_new(decoded->inodes[1].key);
   for (const InodeCtime& inode : ctimes) notes.begin(inode.key);
-  auto done = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
+  auto done = repeat_with_reserve(*reserve_, *descriptors_, *decoded,
+                                  [&] { return repeat_call(tree_, *descriptors_, *decoded); });
   if (!done && (done.error().code == EEXIST || done.error().code == ENOTEMPTY)) {
     if (!makes_inode(*decoded) && decoded->op != kLink) return Conflict{};
     return occupant(tree_, *descriptors_, decoded->inodes[0].key, decoded->name).map([](const InodeKey& key) {

@@ -15,9 +15,8 @@ Result<void> SecondaryReserve::run(Purpose purpose, const Change& change) {
   return reserve_.is_needed() ? run_with_loan(purpose, change) : change();
 }
 
-Result<void> SecondaryReserve::run_repeatable(Purpose purpose, const Change& change) {
-  const Result<void> done = change();
-  return done || done.error().code != ENOSPC || !reserve_.is_supported() ? done : run_with_loan(purpose, change);
+Result<void> SecondaryReserve::run_again(Purpose purpose, const Change& change) {
+  return reserve_.is_supported() ? run_with_loan(purpose, change) : fail(ENOSPC);
 }
 
 // Takes the largest loan that the primary may have had.

@@ -26,9 +26,9 @@ class SecondaryReserve {
   void refill();
   // Runs `change` exactly once, with a loan if the disk is nearly full. The check costs one statfs(2).
   Result<void> run(Purpose purpose, const Change& change);
-  // Runs a change that is safe to repeat, such as a write. If it fails with ENOSPC, it runs again with a loan. This
-  // avoids the statfs(2) of run().
-  Result<void> run_repeatable(Purpose purpose, const Change& change);
+  // Repeats with a loan a change that has failed with ENOSPC and is safe to repeat, such as a write. Trying first
+  // avoids the statfs(2) of run(). Fails with ENOSPC on a file system without a reserve.
+  Result<void> run_again(Purpose purpose, const Change& change);
 
  private:
   Result<void> run_with_loan(Purpose purpose, const Change& change);
