@@ -16,6 +16,7 @@
 #include "brick/replica/role/restore_guard.h"
 #include "brick/replica/role/setup.h"
 #include "brick/replica/status.h"
+#include "brick/replica/tree/shared_space.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/state/boot.h"
@@ -109,6 +110,7 @@ Explained<void> Replica::Impl::open() {
     auto copy = LocalCopy::open(directory_->root(), directory_->dot(), boot);
     if (!copy) return explain(copy.error());
     copy_ = std::move(*copy);
+    copy_->tree().shared_space().start(directory_->pacer());
   }
   watch_disk();
   // If this read fails, Voter::start() reports the error.

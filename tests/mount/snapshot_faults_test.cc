@@ -304,8 +304,10 @@ TEST_F(SnapshotCasesFaultSlow, OldData_IsUnreadableOnASecondary_ItGetsThePieceFr
   servers_->run_unmounted(spoilt, kSpoilMarkedBlock);
   servers_->restore();
   ASSERT_EQ(put("file", std::string(3 * kPiece, 'n')), 0);
-  // It may leave the set for the repair of its file, but not for the piece.
+  // The secondary has cloned the unreadable block into the chunk, where a verification finds it.
   ASSERT_TRUE(set.await_idle() && set.await_swept()) << set.describe();
+  ASSERT_EQ(set.command(set.primary(), {{"command", "verify"}}).value("error", ""), "");
+  ASSERT_TRUE(set.await_swept() && set.await_settled()) << set.describe();
   EXPECT_THAT(volume().logs(), testing::Not(testing::ContainsRegex("update_(failed|refused)")));
   servers_->stop(servers_->primary(0));
   expect_all_exact();
@@ -427,7 +429,10 @@ TEST_P(SnapshotDisksFaultSlow, Overwrites_FillTheDisk_AreRefusedUntilTheSnapshot
   take("old");
   off_t done = 0;
   int error = 0;
-  while (done < pieces && (error = put("image", "new", done * kPiece)) == 0) ++done;
+  // A brick without replicas needs no space for the part of a chunk that stays shared.
+  const bool clones = volume().file_system() != "ext4";
+  const std::string data = "new" + std::string(clones && !volume().is_replicated() ? kPiece - 3 : 0, 'x');
+  while (done < pieces && (error = put("image", data, done * kPiece)) == 0) ++done;
   ASSERT_EQ(error, ENOSPC);
   EXPECT_GT(done, pieces / 4);
   EXPECT_EQ(fails(::truncate((mount_ / "image").c_str(), 0)), ENOSPC);

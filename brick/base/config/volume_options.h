@@ -102,6 +102,10 @@ inline constexpr VolumeOption<uint32_t> kMinFreeOption{
      "The minimum percentage of free space and free inodes. If a brick has less, new files go to another "
      "brick.",
      OptionFormat::kAny}};
+inline constexpr VolumeOption<bool> kReflinkCopiesOption{
+    {"brick.reflink-copies", OptionRange{OptionType::kBool}, "off",
+     "Whether a copy within a replica set on xfs or btrfs shares its blocks with the original. A heal writes both "
+     "files in full, so a replaced disk may then be too small for the volume."}};
 // Read it by wants_write_protection().
 inline constexpr VolumeOption<bool> kWriteProtectOption{
     {"brick.write-protect", OptionRange{OptionType::kBool}, "off",
@@ -170,17 +174,12 @@ inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
      OptionFormat::kAny}};
 
 // Sorted by key.
-inline constexpr OptionInfo kVolumeOptions[] = {kAllowOption,           kRejectOption,
-                                                kBrickLogLevelOption,   kMinFreeOption,
-                                                kWriteProtectOption,    kBrickDownTimeoutOption,
-                                                kClientLogLevelOption,  kOnBrickDownOption,
-                                                kMinInSyncOption,       kThrottleOption,
-                                                kClaimsDirectoryOption, kReadOnlyOption,
-                                                kHasSnapshotsOption,    kUssOption,
-                                                kWriteBehindOption,     kLockTimeoutOption,
-                                                kScheduleOption,        kOwnerGidOption,
-                                                kOwnerUidOption,        kEncryptionOption,
-                                                kDirCopiesOption};
+inline constexpr OptionInfo kVolumeOptions[] = {
+    kAllowOption,        kRejectOption,           kBrickLogLevelOption,  kMinFreeOption,      kReflinkCopiesOption,
+    kWriteProtectOption, kBrickDownTimeoutOption, kClientLogLevelOption, kOnBrickDownOption,  kMinInSyncOption,
+    kThrottleOption,     kClaimsDirectoryOption,  kReadOnlyOption,       kHasSnapshotsOption, kUssOption,
+    kWriteBehindOption,  kLockTimeoutOption,      kScheduleOption,       kOwnerGidOption,     kOwnerUidOption,
+    kEncryptionOption,   kDirCopiesOption};
 
 // Returns the id for a volume whose bricks are protected by default. It is a UUID of version 8, where other volumes
 // have version 4. The id carries the default because every release stores it unchanged. An option in the command that

@@ -25,6 +25,7 @@ Result<void> walk_extent_map(int fd, uint64_t begin, uint64_t end,
     for (const fiemap_extent& each : std::span(static_cast<fiemap_extent*>(map->fm_extents), map->fm_mapped_extents)) {
       const MappedExtent extent{.begin = std::clamp<uint64_t>(each.fe_logical, begin, end),
                                 .end = std::clamp<uint64_t>(each.fe_logical + each.fe_length, begin, end),
+                                .shift = each.fe_physical - each.fe_logical,
                                 .is_shared = (each.fe_flags & FIEMAP_EXTENT_SHARED) != 0};
       if (extent.begin < extent.end && !visit(extent)) return {};
       begin = extent.end;

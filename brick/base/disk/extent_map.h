@@ -10,6 +10,7 @@ namespace voldfs {
 // A range of a file that has blocks, either written or preallocated.
 struct MappedExtent {
   uint64_t begin = 0, end = 0;
+  uint64_t shift = 0;      // Adding this to an offset in the range gives its address on the disk, modulo 2^64.
   bool is_shared = false;  // Another file, or another range of this file, has the same blocks.
 };
 

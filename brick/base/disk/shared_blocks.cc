@@ -22,6 +22,28 @@ uint64_t next_shared(int fd, uint64_t begin, uint64_t end) {
   return walked || walked.error().code == EOPNOTSUPP || walked.error().code == ENOTTY ? first : begin;
 }
 
+Result<uint64_t> count_shared_bytes(int fd) {
+  uint64_t bytes = 0;
+  const auto add = [&](const MappedExtent& extent) {
+    if (extent.is_shared) bytes += extent.end - extent.begin;
+    return true;
+  };
+  return walk_extent_map(fd, 0, INT64_MAX, add).map([&] { return bytes; });
+}
+
+Result<uint64_t> count_common_bytes(int fd, int other, uint64_t distance) {
+  uint64_t bytes = 0;
+  Result<void> compared;
+  const auto walked = walk_extent_map(fd, 0, INT64_MAX, [&](const MappedExtent& own) {
+    compared = walk_extent_map(other, own.begin + distance, own.end + distance, [&](const MappedExtent& theirs) {
+      if (theirs.shift + distance == own.shift) bytes += theirs.end - theirs.begin;
+      return true;
+    });
+    return compared.has_value();
+  });
+  return (walked ? compared : walked).map([&] { return bytes; });
+}
+
 bool can_unshare(int fd, int mode) {
   struct statfs disk {};
   return (mode & ~FALLOC_FL_KEEP_SIZE) == 0 && ::fstatfs(fd, &disk) == 0 && disk.f_type == XFS_SUPER_MAGIC;

@@ -4,12 +4,11 @@
 
 #include <cstdint>
 
+#include "brick/base/result.h"
+
 // Blocks that a file shares with another one through a reflink. Overwriting such a block takes a new one, so it counts
 // as allocated in st_blocks, but is no space for the file's writes. Any thread may call these functions.
 namespace voldfs {
-
-// The key of the volume option that lets copy_file_range(2) clone.
-inline constexpr const char* kReflinkCopiesKey = "brick.reflink-copies";
 
 // Unsharing copies the data, so a single call does it for at most this many bytes.
 inline constexpr uint64_t kUnshareBytesMax = uint64_t{16} << 20U;
@@ -17,6 +16,13 @@ inline constexpr uint64_t kUnshareBytesMax = uint64_t{16} << 20U;
 // Returns the offset of the first shared byte in [begin, end), or `end` if there is none. A file system without FIEMAP
 // counts as sharing nothing. After any other error, the rest of the range counts as shared.
 uint64_t next_shared(int fd, uint64_t begin, uint64_t end);
+
+// Returns how many of the file's bytes are in shared blocks. btrfs reports an extent as shared even if the other file
+// uses a different part of it.
+Result<uint64_t> count_shared_bytes(int fd);
+
+// Returns how many bytes of the file `fd` are in the same blocks as the bytes `distance` further on in `other`.
+Result<uint64_t> count_common_bytes(int fd, int other, uint64_t distance);
 
 // Returns whether fallocate(2) with this mode can give the file blocks of its own in place of shared ones. That
 // requires XFS, and a mode that keeps the data. btrfs takes a new block for every overwrite anyway.

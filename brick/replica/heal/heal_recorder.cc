@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "brick/replica/log/change_log.h"
+#include "brick/store/disk/attributes/clone_origin.h"
 
 namespace voldfs::replica {
 
@@ -33,6 +34,14 @@ Result<void> HealRecorder::will_change(const Item& item) {
 Result<void> HealRecorder::will_need(const Item& item) {
   needed_.add(Region::of(item));
   return will_change(item);
+}
+
+Result<void> HealRecorder::will_lose_name(int inode) {
+  if (!may_be_provisional_) return {};
+  return store::CloneOrigin::of(inode).map([this](const std::optional<store::CloneOrigin>& origin) {
+    if (origin && !origin->file.is_none())
+      needed_.add(Region::of({Item::Kind::kData, origin->file, {}, origin->begin, origin->end}));
+  });
 }
 
 void HealRecorder::will_change_ctime(const InodeKey& inode) {

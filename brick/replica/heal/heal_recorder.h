@@ -37,6 +37,12 @@ class HealRecorder {
   // change log, because a ctime is not worth a sync.
   void will_change_ctime(const InodeKey& inode);
   void will_need_ctime(const InodeKey& inode);
+  // Says whether the primary may leave file data to a later heal (see Deferral).
+  void set_may_be_provisional(bool may_be) { may_be_provisional_ = may_be; }
+  // Call this before the open inode loses a name. If it is a cloned chunk of a snapshot, this replica may also have the
+  // overwrite that the chunk was saved for. That range is added to needed(), so that a provisional heal does not leave
+  // the overwrite without its chunk.
+  Result<void> will_lose_name(int inode);
   // Returns what the primary still has to describe, even if the primary's own work list does not contain it.
   WorkList& needed() { return needed_; }
 
@@ -47,6 +53,7 @@ class HealRecorder {
   InodeKey last_copied_;        // The inode whose origin was stored last.
   std::vector<Item> expected_;  // The items of the batch that expect() has announced.
   WorkList needed_;
+  bool may_be_provisional_ = false;
 };
 
 }  // namespace voldfs::replica

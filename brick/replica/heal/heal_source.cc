@@ -31,6 +31,7 @@ class HealRounds {
         progress_(progress),
         options_(options),
         supports_repair_((link.features() & kLinkRepair) != 0),
+        announces_deferral_((link.features() & kLinkClones) != 0),
         channel_(link, options.silence_ms),
         work_(options.work_max),
         deferral_(options.may_defer && (link.features() & kLinkProvisional) != 0),
@@ -77,6 +78,7 @@ class HealRounds {
     }
     VarintWriter request;
     request.number(static_cast<uint64_t>(start)).position(cursor_.since);
+    if (announces_deferral_) request.number(deferral_.is_on() ? 1 : 0);
     return read_target_log(HealMessage::kBegin, request);
   }
 
@@ -335,7 +337,7 @@ class HealRounds {
   HealHost& host_;
   HealProgress& progress_;
   const HealOptions options_;
-  const bool supports_repair_;
+  const bool supports_repair_, announces_deferral_;
   HealChannel channel_;
   WorkList work_;
   Deferral deferral_;

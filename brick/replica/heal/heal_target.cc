@@ -22,7 +22,8 @@ class HealTarget {
       : journal_(journal),
         quarantine_(quarantine),
         channel_(link, options.silence_ms),
-        applier_(tree, journal, quarantine, link.peer(), options.work_max) {}
+        applier_(tree, journal, quarantine, link.peer(), options.work_max),
+        announces_deferral_((link.features() & kLinkClones) != 0) {}
 
   Explained<void> run() {
     while (!has_finished_) {
@@ -81,6 +82,7 @@ class HealTarget {
   Result<HealReport> begin(VarintReader& reader) {
     const auto start = static_cast<HealStart>(reader.number(static_cast<uint64_t>(HealStart::kSinceBookmark)));
     const Position since = reader.position();
+    applier_.set_may_be_provisional(!announces_deferral_ || reader.number(1) == 1);
     if (!reader.is_complete()) return channel_.reject_message();
     has_begun_ = true;
     cursor_.block = end_block_ = journal_.changes().seal();
@@ -155,6 +157,7 @@ class HealTarget {
   const Quarantine& quarantine_;
   HealChannel channel_;
   PatchApplier applier_;
+  const bool announces_deferral_;  // True if the primary says at the start whether the heal may be provisional.
   bool has_begun_ = false, is_changing_ = false, has_finished_ = false;
   ChangeLog::Cursor cursor_;
   uint64_t end_block_ = 0;  // The end of this replica's change log when the heal started.

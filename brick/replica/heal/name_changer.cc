@@ -28,11 +28,13 @@ Result<void> NameChanger::link(int inode, int dir, const char* name) {
 }
 
 Result<void> NameChanger::rename(int inode, int from_dir, const char* from, int to_dir, const char* to) {
+  if (auto noted = recorder_.will_lose_name(inode); !noted) return noted;
   return force({inode, from_dir, to_dir},
                [&] { return ::renameat(from_dir, from, to_dir, to) == 0 ? Result<void>() : fail_errno(); });
 }
 
 Result<void> NameChanger::unlink(int inode, int dir, const char* name, int flags) {
+  if (auto noted = recorder_.will_lose_name(inode); !noted) return noted;
   return force({inode, dir}, [&] { return ::unlinkat(dir, name, flags) == 0 ? Result<void>() : fail_errno(); });
 }
 

@@ -34,6 +34,8 @@ class PatchApplier {
     return quarantine_writer_.open().and_then([&] { return staging_.open(); });
   }
 
+  void set_may_be_provisional(bool may_be) { recorder_.set_may_be_provisional(may_be); }
+
   // Applies a batch. The report contains the hashes of the data blocks that the primary wants to compare. If the list
   // of needed regions is half full, some of them are moved into the report too.
   Result<HealReport> apply(const PatchBatch& batch);

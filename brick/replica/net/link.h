@@ -72,10 +72,14 @@ inline constexpr uint64_t kLinkReferences = 512;
 // A comparison reports the mtime of a directory.
 inline constexpr uint64_t kLinkMtimes = 1024;
 
+// An update may clone a range of a file, a report says whether the secondary can do that, and a heal announces whether
+// it may be provisional.
+inline constexpr uint64_t kLinkClones = 2048;
+
 // All features that this release supports.
 inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkRepair | kLinkProbes | kLinkOutOfBand | kLinkProvisional |
                                           kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies | kLinkReferences |
-                                          kLinkMtimes;
+                                          kLinkMtimes | kLinkClones;
 
 // The maximum size of a message's payload, in bytes.
 inline constexpr size_t kMessageMax = size_t{2} << 20;

@@ -194,6 +194,18 @@ std::optional<Primary::StreamPosition> Primary::position_to_read(const InodeKey&
   return StreamPosition{position.term, position.index};
 }
 
+// The store looks at this replica's file system itself, but does not know how much of its free space is reserved.
+std::optional<Primary::Room> Primary::least_room() const {
+  std::optional<Room> least = term_.commits.least_room();
+  const SharedSpace& shared = context_.copy.tree().shared_space();
+  if (shared.bytes() == 0) return least;
+  const auto own = shared.room();
+  if (!own) return least;  // The store gets the same error.
+  if (!least) return *own;
+  if (own->bytes_free < least->bytes_free) least->bytes = own->bytes, least->bytes_free = own->bytes_free;
+  return least;
+}
+
 // The server calls this after an error, because reads of metadata bypass the RecordingDisk. EIO alone does not prove
 // that the disk has failed, because a damaged record causes EIO on every replica.
 void Primary::check_disk(bool is_corrupt, std::string_view name) {

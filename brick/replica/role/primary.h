@@ -100,7 +100,7 @@ class Primary final : public server::ReplicaSet {
   std::optional<StreamPosition> position_to_read(const InodeKey& inode) override;
   void note_small_request() override { term_.commits.gate().note_small_request(); }
   size_t await_turn(const Write& write, size_t bytes) override { return term_.commits.gate().await_turn(write, bytes); }
-  std::optional<Room> least_room() const override { return term_.commits.least_room(); }
+  std::optional<Room> least_room() const override;
   void check_disk(bool is_corrupt, std::string_view name) override;
   void met_unreadable(int dir, std::string_view name) override;
   void count_transfer(size_t bytes) override { term_.client_bytes.fetch_add(bytes, std::memory_order_relaxed); }

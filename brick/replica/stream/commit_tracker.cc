@@ -88,12 +88,14 @@ CommitTracker::Tally CommitTracker::tally(const RangeDigest& own) const {
   return tally;
 }
 
-bool CommitTracker::do_all_take_copies() const {
+bool CommitTracker::do_all_take_copies(Reflinks reflinks) const {
   const MutexLock lock(mutex_);
   if (is_closed_) return false;  // The term is over, so a conflict could not be resolved.
   return std::ranges::all_of(followers_, [&, first = buffer_.first().index](const auto& each) {
     const Entry& follower = each.second;
-    return follower.is_streaming ? takes_copies(follower, follower.features) : follower.kept_after < first;
+    if (!follower.is_streaming) return follower.kept_after < first;
+    return takes_copies(follower, follower.features) &&
+           (reflinks == Reflinks::kNone || follower.report.reflinks == reflinks);
   });
 }
 
@@ -199,6 +201,7 @@ std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position p
   if (!cursor) return std::nullopt;
   Entry& follower = entry(link.peer());
   if (buffer_.has_copy_after(position.index) && !takes_copies(follower, link.features())) return std::nullopt;
+  if (buffer_.has_clone_after(position.index) && !(link.features() & kLinkClones)) return std::nullopt;
   may_have_served_ = true;
   follower.link = &link;
   follower.features = link.features();
@@ -206,6 +209,7 @@ std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position p
   follower.is_streaming = true;
   follower.kept_after = position.index;
   follower.report.is_stopping = 0;
+  follower.report.reflinks = Reflinks::kNone;
   return cursor;
 }
 

@@ -90,8 +90,9 @@ class CommitTracker {
   Tally tally(const RangeDigest& own) const;
 
   // Returns true if an update may name a source range instead of carrying the data. This requires that every secondary
-  // that could receive the update is streaming, is awaited and supports kLinkCopies.
-  bool do_all_take_copies() const;
+  // that could receive the update is streaming, is awaited and supports kLinkCopies. For a clone, each of them
+  // must also have reported that it has the `reflinks`.
+  bool do_all_take_copies(Reflinks reflinks = Reflinks::kNone) const;
 
   // Returns the gate that throttles large writes. The tracker tells it which records have been applied.
   StreamGate& gate() { return gate_; }

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 
 #include "brick/base/check.h"
 #include "brick/base/clock.h"
@@ -39,6 +38,12 @@ std::vector<Item> with_linked_file(const Tree& tree, const RecordView& record, s
   const auto update = is_link && items.size() == 1 ? decode_update(record.body) : fail(ENOENT);
   if (!update || tree.key_at(tree.dot(), "open") == update->inodes[0].key) return {};
   return {items[0], {Item::Kind::kAttributes, update->inodes[1].key}};
+}
+
+// The primary sends such a clone only until it has learned of the mark. It would copy the damage into an unmarked file.
+bool clones_marked_file(LocalCopy& copy, const RecordView& record) {
+  const auto source = copy_work_of(record.body).is_clone ? copied_range(record.body) : std::nullopt;
+  return source && copy.quarantine().mark_of(source->file) != Mark::kNone;
 }
 
 // Marks the file as tied, so that its copies are compared when this replica is back in sync.
@@ -135,7 +140,7 @@ Result<void> Follower::take_records(Link& link, UpdateApplier& applier, std::spa
       return fail(EPROTO);
     if (!copy_.is_exact()) return fail(EUCLEAN);
     if (auto applied = apply(applier, *record); !applied) return applied;
-    copy_.buffer().append(next, {record->whole}, copied_range(record->body).value_or(FileRange{}).size);
+    copy_.buffer().append(next, {record->whole}, copy_work_of(record->body));
     to_tail_.wake();
     position_ = next;
     if (!payload.empty() && boottime_ms() - reported_ms_ >= kReportEveryMs)
@@ -184,7 +189,8 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   const std::vector<Item> more = with_linked_file(copy_.tree(), record, items);
   const std::span<const Item> dirtied = more.empty() ? items : more;
   const Result<void> covered = journal.is_covered(dirtied) ? Result<void>() : journal.cover(journal.widen(dirtied));
-  const auto applied = covered.and_then([&] { return applier.apply(record.body, *ctimes); });
+  const auto applied = covered.and_then(
+      [&] { return clones_marked_file(copy_, record) ? fail(EUCLEAN) : applier.apply(record.body, *ctimes); });
   const int error = applied ? 0 : applied.error().code;
   is_full_ = error == ENOSPC || error == EDQUOT;
   if ((applied && !*applied) || (!is_full_ && is_withheld(record))) {
@@ -295,14 +301,15 @@ void Follower::await_syncs() {
 }
 
 Result<void> Follower::report(Link& link) {
-  struct statvfs disk {};
-  if (::fstatvfs(copy_.tree().root(), &disk) != 0) return fail_errno();
+  const auto room = copy_.tree().shared_space().room();
+  if (!room) return fail(room.error());
   Report report;
   report.applied = position_.index;
   report.checkpointed = copy_.checkpointed();
   report.unwritten_bytes = copy_.tree().unwritten_bytes();
-  report.room = {disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, disk.f_files, disk.f_favail,
-                 file_system_};
+  report.room = *room;
+  report.room.file_system = file_system_;
+  if (link.features() & kLinkClones) report.reflinks = copy_.usable_reflinks();
   report.is_stopping = is_stopping_.load();
   std::vector<RangeDigest> digests;
   {

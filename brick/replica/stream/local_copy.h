@@ -14,6 +14,7 @@
 #include "brick/replica/stream/record.h"
 #include "brick/replica/stream/resend_buffer.h"
 #include "brick/replica/tree/prefetcher.h"
+#include "brick/replica/tree/shared_space.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/verify/comparison_responder.h"
 
@@ -50,6 +51,12 @@ class LocalCopy {
 
   // Returns true if the tree is exactly at the journal's position, which is required to apply further records.
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
+
+  // Returns the kind of reflinks with which this copy can follow kClone updates. That is none while a file is marked as
+  // damaged, because its clone would contain the damage without the mark.
+  Reflinks usable_reflinks() const {
+    return quarantine_->has_unrepaired() ? Reflinks::kNone : tree_->shared_space().reflinks();
+  }
 
   // Marks this copy of `items` (entries, attributes and ranges) as damaged, and requests a heal, in which the primary
   // sends the differences. That heal compares the whole inodes, and saves what it replaces in the quarantine. The

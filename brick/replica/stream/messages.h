@@ -1,8 +1,10 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <vector>
 
+#include "brick/base/disk/reflink.h"
 #include "brick/replica/net/link.h"
 #include "brick/replica/stream/record.h"
 #include "brick/server/state/replica_set.h"
@@ -73,11 +75,13 @@ static_assert(sizeof(RangeDigest) == 16);
 
 // The fixed-size part of a Report.
 struct ReportHead {
-  uint64_t applied = 0;           // The index of the last record that was applied.
-  Position checkpointed;          // The position of the last completed checkpoint (a sync of all files).
-  uint64_t unwritten_bytes = 0;   // The data in the page cache that is not written back yet.
-  server::ReplicaSet::Room room;  // The size and free space of the secondary's file system.
-  uint64_t is_stopping = 0;       // 1 if the secondary is shutting down and asks to be removed.
+  uint64_t applied = 0;                 // The index of the last record that was applied.
+  Position checkpointed;                // The position of the last completed checkpoint (a sync of all files).
+  uint64_t unwritten_bytes = 0;         // The data in the page cache that is not written back yet.
+  server::ReplicaSet::Room room;        // The size and free space of the secondary's file system.
+  uint8_t is_stopping = 0;              // 1 if the secondary is shutting down and asks to be removed.
+  Reflinks reflinks = Reflinks::kNone;  // How it can follow kClone updates. This requires kLinkClones.
+  std::array<uint8_t, 6> zeros{};
 };
 static_assert(sizeof(ReportHead) == 88);
 

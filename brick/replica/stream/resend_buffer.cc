@@ -33,14 +33,14 @@ void ResendBuffer::reset(Position last) {
   const MutexLock lock(mutex_);
   while (!chunks_.empty()) drop_oldest();
   add_chunk(last);
-  last_copy_ = 0;
+  last_copy_ = last_clone_ = 0;
 }
 
 void ResendBuffer::append(Position position, std::initializer_list<std::span<const std::byte>> parts,
-                          size_t copied_bytes) {
-  size_t size = copied_bytes;
+                          const CopyWork& copied) {
+  size_t size = copied.bytes;
   for (const auto& part : parts) size += part.size();
-  CHECK(size - copied_bytes <= kChunkBytes);
+  CHECK(size - copied.bytes <= kChunkBytes);
   const MutexLock lock(mutex_);
   CHECK(position.index == chunks_.back()->last.index + 1);  // Prefix
   if (chunks_.back()->charged + size > kChunkBytes) add_chunk(chunks_.back()->last);
@@ -51,7 +51,8 @@ void ResendBuffer::append(Position position, std::initializer_list<std::span<con
   }
   chunk.charged += size;
   chunk.last = position;
-  if (copied_bytes != 0) last_copy_ = position.index;
+  if (copied.bytes != 0) last_copy_ = position.index;
+  if (copied.is_clone) last_clone_ = position.index;
 }
 
 // A cursor at the end of a chunk still refers to that chunk. So a chunk is dropped only when a record of a later chunk
@@ -114,6 +115,11 @@ Position ResendBuffer::last() const {
 bool ResendBuffer::has_copy_after(uint64_t index) const {
   const MutexLock lock(mutex_);
   return last_copy_ > index;
+}
+
+bool ResendBuffer::has_clone_after(uint64_t index) const {
+  const MutexLock lock(mutex_);
+  return last_clone_ > index;
 }
 
 size_t ResendBuffer::bytes_after(uint64_t index) const {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "brick/base/mutex.h"
+#include "brick/replica/tree/copy_source.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -49,9 +50,9 @@ class ResendBuffer {
   void reset(Position last);
 
   // Appends the concatenation of `parts`, which must form one record of at most kChunkBytes with the next index. If the
-  // record tells the secondaries to copy data between files, `copied_bytes` is the size of that data. It counts toward
+  // record tells the secondaries to copy data between files, `copied` describes that. It counts toward
   // the buffer's limits, because copying is as much work for a secondary as writing.
-  void append(Position position, std::initializer_list<std::span<const std::byte>> parts, size_t copied_bytes = 0);
+  void append(Position position, std::initializer_list<std::span<const std::byte>> parts, const CopyWork& copied = {});
 
   // Frees the chunks whose records all precede `index`.
   void trim(uint64_t index);
@@ -71,8 +72,9 @@ class ResendBuffer {
   Position first() const;
   Position last() const;
 
-  // Returns true if a record after `index` copies data between files.
+  // Returns true if a record after `index` copies or clones data between files.
   bool has_copy_after(uint64_t index) const;
+  bool has_clone_after(uint64_t index) const;
 
   // Returns the total size of the chunks that contain records after `index`.
   size_t bytes_after(uint64_t index) const;
@@ -87,7 +89,8 @@ class ResendBuffer {
   std::deque<std::shared_ptr<Chunk>> chunks_ GUARDED_BY(mutex_);  // There is always at least one chunk.
   std::vector<std::shared_ptr<Chunk>> spare_ GUARDED_BY(mutex_);  // Free chunks, kept for reuse.
   uint64_t dropped_ GUARDED_BY(mutex_) = 0;    // The number of chunks dropped, and so the number of chunks_.front().
-  uint64_t last_copy_ GUARDED_BY(mutex_) = 0;  // The index of the last record that copies data.
+  uint64_t last_copy_ GUARDED_BY(mutex_) = 0;  // The index of the last record that copies or clones data.
+  uint64_t last_clone_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace voldfs::replica

@@ -84,11 +84,16 @@ void Sequencer::await_backlog_space(size_t data_bytes) {
 
 void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
                        std::span<const InodeCtime> ctimes) {
-  const size_t copied_bytes = copied_range(head).value_or(FileRange{}).size;
-  const Position position = add(RecordKind::kUpdate, items, head, data, ctimes, copied_bytes);
-  if (data.size() + copied_bytes < kEagerBytes) return;
-  commits_.gate().appended(position.index, data.size() + copied_bytes);
+  const CopyWork copied = copy_work_of(head);
+  const Position position = add(RecordKind::kUpdate, items, head, data, ctimes, copied);
+  if (data.size() + copied.bytes < kEagerBytes) return;
+  commits_.gate().appended(position.index, data.size() + copied.bytes);
   commits_.flush();
+}
+
+bool Sequencer::takes_clones() const {
+  const Reflinks own = copy_.usable_reflinks();
+  return own != Reflinks::kNone && commits_.do_all_take_copies(own);
 }
 
 size_t Sequencer::await_turn_to_copy(size_t bytes) {
@@ -124,7 +129,7 @@ void Sequencer::end(Ticket ticket) {
 }
 
 Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
-                        std::span<const std::byte> data, std::span<const InodeCtime> ctimes, size_t copied_bytes) {
+                        std::span<const std::byte> data, std::span<const InodeCtime> ctimes, const CopyWork& copied) {
   const MutexLock lock(mutex_);
   ++last_.index;
   const std::span<const Item> changed = kind == RecordKind::kUpdate ? items : std::span<const Item>();
@@ -133,7 +138,7 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
   if (!items.empty()) {
     checkpoints_due_ = kCheckpointsToClean;
     changed_ms_ = boottime_ms();
-    dirty_bytes_ += data.size() + copied_bytes;
+    dirty_bytes_ += data.size() + copied.bytes;
   } else if (kind == RecordKind::kCheckpoint) {
     checkpointed_ms_ = boottime_ms();
     if (checkpoints_due_ != 0 && --checkpoints_due_ == 0) dirty_bytes_ = 0;
@@ -144,7 +149,7 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
   const RecordHeader header{last_, kind, static_cast<uint32_t>(encoded_items_.size()),
                             static_cast<uint32_t>(head.size() + data.size()),
                             static_cast<uint32_t>(ctimes.size_bytes())};
-  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data, std::as_bytes(ctimes)}, copied_bytes);
+  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data, std::as_bytes(ctimes)}, copied);
   return last_;
 }
 

@@ -72,6 +72,7 @@ class Sequencer final : public UpdateSink {
   void end(Ticket ticket) override;
   size_t await_turn_to_copy(size_t bytes) override;
   bool takes_copies() const override { return commits_.do_all_take_copies(); }
+  bool takes_clones() const override;
   Result<SourceState> read_everywhere(const FileRange& range, const RangeReader& read) override;
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
   void disk_failed(Error error, std::span<const Item> items) override;
@@ -122,7 +123,8 @@ class Sequencer final : public UpdateSink {
   // Assigns the next position and appends a record whose body is `head` followed by `data`. REQUIRES: the caller has
   // entered or frozen changes_.
   Position add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
-               std::span<const std::byte> data = {}, std::span<const InodeCtime> ctimes = {}, size_t copied_bytes = 0);
+               std::span<const std::byte> data = {}, std::span<const InodeCtime> ctimes = {},
+               const CopyWork& copied = {});
 
   // Adds a kSync or kCover record, runs `local` while the secondaries process the record, and then waits for them.
   Result<void> sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,

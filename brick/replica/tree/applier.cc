@@ -5,12 +5,14 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/reflink.h"
 #include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/sync_file_system.h"
 #include "brick/base/encoding.h"
 #include "brick/base/system_call.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
+#include "brick/replica/tree/shared_space.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_notes.h"
 #include "brick/replica/util/checksummed_file.h"
@@ -46,12 +48,25 @@ Result<void> apply_failed_call(int fd, const TreeUpdate& update) {
   return fail_errno();
 }
 
+// The kernel may refuse what the primary's has accepted, for example if the blocks are larger here. A copy is no
+// substitute, because the overwrite that follows could then become durable before it. So the update fails, this replica
+// is healed, and it gets no further clones.
+Result<void> apply_clone(Tree& tree, DescriptorCache& descriptors, int to, const TreeUpdate& update) {
+  const auto from = descriptors.get(update.source.range.file);
+  if (!from) return fail(from.error());
+  const auto cloned = clone_blocks(*from, update.source.range.offset, to, update.offset, update.size);
+  if (cloned) tree.shared_space().note_clone(to, update.argument);
+  if (cloned == fail(EINVAL) || cloned == fail(EOPNOTSUPP) || cloned == fail(EXDEV)) tree.shared_space().note_refusal();
+  return cloned;
+}
+
 // Makes the update's system call. That has the same side effects as on the primary, such as the loss of capabilities.
 Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
   using enum TreeUpdate::Op;
   store::Disk& disk = store::Disk::plain();
   const PostImage& first = update.inodes[0];
-  const bool writes = update.op == kWrite || update.op == kStore || update.op == kTruncate || update.op == kAllocate;
+  const bool writes = update.op == kWrite || update.op == kStore || update.op == kTruncate || update.op == kAllocate ||
+                      update.op == kClone;
   const auto fd = writes ? descriptors.get_writable(first.key) : descriptors.get(first.key);
   // The primary may store into a mapping after it has removed the file.
   if (!fd) return update.op == kStore && fd.error().code == ESTALE ? Result<void>() : fail(fd.error());
@@ -84,6 +99,7 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
       return call_result(
           disk.fallocate(*fd, argument, static_cast<off_t>(update.offset), static_cast<off_t>(update.size)));
     case kFailedCall: return while_unprotected(*fd, [&] { return apply_failed_call(*fd, update); });
+    case kClone: return apply_clone(tree, descriptors, *fd, update);
     case kCopy: break;  // read_source() has turned it into a kWrite.
   }
   return fail(EBADMSG);
@@ -129,14 +145,15 @@ bool explains_rights(const TreeUpdate& update, const InodeStat& before, const In
   if (before.gid != after.gid && !sets(TreeUpdate::kKeepsGid)) return false;
   if (is_set_stat(update, 0) || (update.op == kSetXattr && update.name == "system.posix_acl_access")) return true;
   const bool drops_set_id = update.op == kSetOwner || update.op == kWrite || update.op == kTruncate ||
-                            update.op == kAllocate || update.op == kFailedCall;
+                            update.op == kAllocate || update.op == kClone || update.op == kFailedCall;
   return before.mode == (after.mode | (drops_set_id ? before.mode & (S_ISUID | S_ISGID) : 0));
 }
 
 uint64_t size_after(const TreeUpdate& update, uint64_t before) {
   using enum TreeUpdate::Op;
   if (update.op == kTruncate || update.op == kFailedCall) return update.inodes[0].stat.size;
-  const bool extends = update.op == kWrite || (update.op == kAllocate && !(update.argument & FALLOC_FL_KEEP_SIZE));
+  const bool extends = update.op == kWrite || update.op == kClone ||
+                       (update.op == kAllocate && !(update.argument & FALLOC_FL_KEEP_SIZE));
   return extends ? std::max(before, update.offset + update.size) : before;
 }
 
@@ -159,6 +176,12 @@ Result<std::optional<Conflict>> find_wrong_name(Tree& tree, DescriptorCache& des
 Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
   using enum TreeUpdate::Op;
   if (auto conflict = find_wrong_name(tree, descriptors, update); !conflict || *conflict) return conflict;
+  if (update.op == kClone) {
+    const FileRange& range = update.source.range;
+    const auto source = descriptors.get(range.file).and_then(read_stat);
+    if (!source) return fail(source.error());
+    if (source->size < range.offset + range.size) return Conflict{};
+  }
   for (const PostImage& image : existing_inodes(update)) {
     if (image.stat.links == 0 || image.key == store::kDotKey) continue;
     // If the inode was moved out of the brick, somebody may be copying it back through a mount. These operations would
@@ -196,6 +219,16 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Tr
   return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
 }
 
+// The clone of a file that was modified out of band contains that modification.
+Result<void> inherit_unverified_level(Tree& tree, DescriptorCache& descriptors, const InodeKey& source,
+                                      const InodeKey& target) {
+  const auto from = descriptors.get(source), to = descriptors.get(target);
+  if (!from || !to) return fail(from ? to.error() : from.error());
+  const UnverifiedLevel level = tree.ctimes().unverified_level(*from, source);
+  return level > tree.ctimes().unverified_level(*to, target) ? tree.ctimes().accept(*to, target, level)
+                                                             : Result<void>();
+}
+
 // A large write is a user's data, and so is one that fails because its blocks are shared on this replica. The primary
 // may have admitted any number of those, since they need no space there.
 bool is_user_data(DescriptorCache& descriptors, const TreeUpdate& update) {
@@ -211,7 +244,8 @@ Result<void> repeat_with_reserve(SecondaryReserve& reserve, DescriptorCache& des
   using enum TreeUpdate::Op;
   using enum store::Reserve::Purpose;
   reserve.refill();
-  if (update.op != kWrite && update.op != kStore && update.op != kAllocate) return reserve.run(kUpkeep, call);
+  if (update.op != kWrite && update.op != kStore && update.op != kAllocate && update.op != kClone)
+    return reserve.run(kUpkeep, call);
   if (auto done = call(); done != fail(ENOSPC)) return done;
   // A user's data must leave the last part of the reserve for removals.
   return reserve.run_again(is_user_data(descriptors, update) ? kNewName : kUpkeep, call);
@@ -280,6 +314,8 @@ Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> 
   if (done && decoded->op == kRename && (decoded->argument & RENAME_EXCHANGE))
     done = notes.propagate_unverified_level(decoded->inodes[1].key, decoded->inodes[0].key);
   if (done) done = notes.finish(ctimes);
+  if (done && decoded->op == kClone)
+    done = inherit_unverified_level(tree_, *descriptors_, decoded->source.range.file, decoded->inodes[0].key);
   return done.map([] { return std::optional<Conflict>(); });
 }
 

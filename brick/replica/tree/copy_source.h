@@ -33,6 +33,12 @@ struct CopySource {
 };
 static_assert(sizeof(CopySource) == 40);
 
+// What an update copies between files. The stream needs it for its limits, and to know who may receive the update.
+struct CopyWork {
+  size_t bytes = 0;  // The size of a write that is as much work, or 0 if the update copies nothing.
+  bool is_clone = false;
+};
+
 // The result of comparing a source range on the primary and on the secondaries that replies wait for. Unless the result
 // is kShared, the primary sends the data.
 enum class SourceState : uint8_t {

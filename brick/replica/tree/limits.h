@@ -32,6 +32,14 @@ inline constexpr size_t kUpdateDataMax = size_t{256} << 10;
 // write, which saves the round trip for comparing the source. A larger request results in a short copy.
 inline constexpr size_t kComparedCopyMin = size_t{128} << 10, kComparedCopyMax = size_t{16} << 20;
 
+// The most bytes in one kClone update. A clone takes time for each extent, and all replies wait for it.
+inline constexpr size_t kClonedBytesMax = size_t{16} << 20;
+// In the limits of the stream, a clone counts as a write of this size.
+inline constexpr size_t kCloneChargeBytes = size_t{16} << 10;
+// SharedSpace decides this often whether to measure. Unless free space is short, it rests for kSharedSpaceRestFactor
+// times as long as the last measurement has taken.
+inline constexpr int64_t kSharedSpaceTickMs = 2'000, kSharedSpaceRestFactor = 50;
+
 // The number of reads that a PageReader has in progress at once. Further pages wait in a queue.
 inline constexpr size_t kPrefetchedPagesMax = 127;
 inline constexpr uint64_t kPrefetchedPageBytes = 4096;

@@ -7,6 +7,7 @@
 #include "brick/base/disk/extents.h"
 #include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/sparse_file.h"
+#include "brick/replica/tree/shared_space.h"
 #include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
@@ -224,6 +225,36 @@ Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t 
                           .size = written.size(),
                           .source = {{from.key, from_offset, written.size()}, digest_of_piece(written)}};
   return change.record(update, {target}).map([&] { return written.size(); });
+}
+
+// A clone can fail at an unknown point. It only appends, so that a truncation can undo it.
+Result<size_t> record_clone(Recorder& recorder, const InodeKey& source, const store::CloneRange& range) {
+  const auto key = recorder.ensure_key(range.to);
+  if (!key) return fail(key.error());
+  const KeyedInode target{range.to, *key};
+  RecordedChange change(recorder, {data_item(*key, range.to_offset, range.to_offset + range.size)}, {target});
+  if (const auto begun = change.begin(*key, kCloneChargeBytes, source); !begun) return fail(begun.error());
+  const auto from = read_stat(range.from), before = read_stat(range.to);
+  if (!from || !before) return change.failed(from ? before.error() : from.error());
+  if (from->links == 0 || before->size > range.to_offset || !recorder.sink.takes_clones()) return fail(EOPNOTSUPP);
+  const ssize_t size = store::Disk::plain().clone_range(range);
+  if (size == 0) return 0;
+  if (size < 0) {
+    const Error error = Error::from_errno();
+    const auto after = read_stat(range.to);
+    if (!after) return change.diverged(after.error());
+    if (after->size != before->size && ::ftruncate(range.to, static_cast<off_t>(before->size)) != 0)
+      return change.diverged(Error::from_errno());
+    return record_failure(change, target, error);
+  }
+  const auto bytes = static_cast<uint64_t>(size), reserved = std::min(range.reserved_bytes, bytes);
+  recorder.tree.shared_space().note_clone(range.to, reserved);
+  const TreeUpdate update{.op = TreeUpdate::Op::kClone,
+                          .argument = static_cast<uint32_t>(reserved),
+                          .offset = range.to_offset,
+                          .size = bytes,
+                          .source = {{source, range.from_offset, bytes}}};
+  return change.record(update, {target}).map([&] { return bytes; });
 }
 
 Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size) {

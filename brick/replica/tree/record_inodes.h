@@ -4,6 +4,7 @@
 #include <span>
 
 #include "brick/replica/tree/recorded_change.h"
+#include "brick/store/disk/calls/disk.h"
 
 // The part of RecordingDisk that changes the attributes or data of an inode on the primary. Each function makes its
 // system call inside a RecordedChange, and passes updates that describe the outcome to the secondaries. A call that
@@ -27,6 +28,10 @@ Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byt
 // REQUIRES: buffer.size() <= kUpdateDataMax, and the ranges do not overlap.
 Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t from_offset, int to, uint64_t to_offset,
                            std::span<std::byte> buffer);
+// Clones a range of the file `source`, and has each secondary clone it on its own disk. Returns the number of bytes.
+// Fails with EOPNOTSUPP if the replicas cannot do that now. After any failure, the target has its old size and data.
+// REQUIRES: range.size <= kClonedBytesMax
+Result<size_t> record_clone(Recorder& recorder, const InodeKey& source, const store::CloneRange& range);
 // Modes other than FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE and FALLOC_FL_ZERO_RANGE fail with EOPNOTSUPP.
 Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size);
 

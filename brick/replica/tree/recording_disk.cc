@@ -173,15 +173,18 @@ int RecordingDisk::set_flags(int fd, int flags) {
                               [&](int inode) { return kernel_.set_flags(inode, flags); });
 }
 
+Result<void> RecordingDisk::prepare_read(const KeyedInode& file, uint64_t begin, uint64_t end) {
+  if (!file.key.is_none() && !recorder_->damage.admits(file.key)) return fail(EIO);
+  return recorder_->verify_before_use(file, UnverifiedLevel::kUnconfirmed).and_then([&] {
+    return reconcile(file.fd, begin, end);
+  });
+}
+
 ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
   const auto key = recorder_->tree.key_of(fd);
-  if (key && !recorder_->damage.admits(*key)) return with_errno(Error(EIO));
-  if (const auto verified = recorder_->verify_before_use({fd, key.value_or(InodeKey())}, UnverifiedLevel::kUnconfirmed);
-      !verified)
-    return with_errno(verified.error());
   const auto begin = static_cast<uint64_t>(offset);
-  if (const auto reconciled = reconcile(fd, begin, begin + out.size()); !reconciled)
-    return with_errno(reconciled.error());
+  if (const auto prepared = prepare_read({fd, key.value_or(InodeKey())}, begin, begin + out.size()); !prepared)
+    return with_errno(prepared.error());
   const ssize_t size = kernel_.pread(fd, out, offset);
   if (size >= 0) return size;
   const Error error = Error::from_errno();
@@ -254,6 +257,25 @@ ssize_t RecordingDisk::copy_piece(const KeyedInode& from, off_t from_offset, int
   if (*copied != 0) return static_cast<ssize_t>(*copied);
   const ssize_t size = pread(from.fd, buffer, from_offset);
   return size > 0 ? pwrite(to, buffer.first(static_cast<size_t>(size)), to_offset, 0) : size;
+}
+
+// The reconciliation of deferred bytes syncs the file on the secondaries. On btrfs, that could make an overwrite
+// durable before the clone of its old data.
+bool RecordingDisk::can_clone(int fd) {
+  if (!recorder_->sink.takes_clones()) return false;
+  const auto key = recorder_->tree.key_of(fd);
+  return key && (recorder_->deferred == nullptr || !recorder_->deferred->has(*key));
+}
+
+ssize_t RecordingDisk::clone_range(const store::CloneRange& range) {
+  store::CloneRange part = range;
+  part.size = std::min<uint64_t>(part.size, kClonedBytesMax);
+  const auto size = recorder_->tree.key_of(part.from).and_then([&](const InodeKey& source) {
+    return prepare_read({part.from, source}, part.from_offset, part.from_offset + part.size).and_then([&] {
+      return record_clone(*recorder_, source, part);
+    });
+  });
+  return size ? static_cast<ssize_t>(*size) : with_errno(size.error());
 }
 
 int RecordingDisk::ftruncate(int fd, off_t size) {

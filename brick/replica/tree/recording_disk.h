@@ -59,6 +59,8 @@ class RecordingDisk final : public store::Disk {
   ssize_t pread(int fd, std::span<std::byte> out, off_t offset) override;
   ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) override;
   ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) override;
+  bool can_clone(int fd) override;
+  ssize_t clone_range(const store::CloneRange& range) override;
   int ftruncate(int fd, off_t size) override;
   int truncate(int fd, off_t size) override;
   int fallocate(int fd, int mode, off_t offset, off_t size) override;
@@ -92,6 +94,8 @@ class RecordingDisk final : public store::Disk {
   Result<void> update_ctime(const InodeKey& file);
 
  private:
+  // Does what has to precede a read of these bytes for a client. The key is empty if the file has none.
+  Result<void> prepare_read(const KeyedInode& file, uint64_t begin, uint64_t end);
   // Has all replicas read and compare the source range of a copy. Returns the file's key if each replica can copy from
   // its own cache, and an empty key if the data must be sent.
   Result<InodeKey> compare_source(int fd, uint64_t offset, size_t size);

@@ -15,6 +15,7 @@
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/page_flusher.h"
+#include "brick/replica/tree/shared_space.h"
 #include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/disk/calls/credentials.h"
 #include "brick/store/disk/calls/magic_link.h"
@@ -91,7 +92,8 @@ Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, un
       in_flight_(std::make_unique<InFlight>()),
       ctimes_(std::make_unique<CtimeTable>(std::move(ctimes), *keys_, *in_flight_)),
       digests_(std::make_unique<DigestTable>(std::move(digests))),
-      flusher_(std::make_unique<PageFlusher>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
+      flusher_(std::make_unique<PageFlusher>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })),
+      shared_space_(std::make_unique<SharedSpace>(*this)) {}
 
 Tree::~Tree() = default;
 

@@ -55,6 +55,7 @@ class DigestTable;
 class InFlight;
 class KeyMap;
 class PageFlusher;
+class SharedSpace;
 
 // Gives access by key to the inodes of one replica's tree. It translates between keys and inodes, assigns new keys
 // while the replica is primary, and owns the tables that the replica stores per key. An inode's key is stored in an
@@ -82,6 +83,7 @@ class Tree {
   DigestTable& digests() const { return *digests_; }
   InFlight& in_flight() const { return *in_flight_; }
   MetadataWatch& metadata_watch() const { return *metadata_watch_; }
+  SharedSpace& shared_space() const { return *shared_space_; }
 
   // Returns whether the error means that a part of this copy cannot be read, although the file system as a whole works.
   // That includes EXDEV, which means that something is mounted inside the brick.
@@ -174,6 +176,7 @@ class Tree {
   const std::unique_ptr<CtimeTable> ctimes_;
   const std::unique_ptr<DigestTable> digests_;
   const std::unique_ptr<PageFlusher> flusher_;
+  const std::unique_ptr<SharedSpace> shared_space_;
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
   InodeKey next_key_ GUARDED_BY(mutex_);  // Its term is 0 until begin_term() is called.

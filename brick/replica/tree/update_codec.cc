@@ -48,6 +48,7 @@ std::optional<UpdateShape> shape_of(TreeUpdate::Op op) {
     case kSetOwner:
     case kCopy:
     case kTruncate: return UpdateShape{1, 1, kNone, 0, false};
+    case kClone:
     case kSetFlags: return UpdateShape{1, 1, kNone, UINT32_MAX, false};
     case kSetXattr: return UpdateShape{1, 1, kXattr, 0, true};
     case kRemoveXattr: return UpdateShape{1, 1, kXattr, 0, false};
@@ -78,10 +79,16 @@ bool is_well_formed(const TreeUpdate& update) {
   if ((update.argument & ~shape->argument_bits) != 0) return false;
   if (update.offset > INT64_MAX || update.size > INT64_MAX - update.offset) return false;
   const FileRange& source = update.source.range;
-  if (update.op == TreeUpdate::Op::kCopy &&
-      (!source.is_valid() || source.size != update.size || source.size > kUpdateDataMax))
+  if (update.has_source() && (!source.is_valid() || source.size != update.size)) return false;
+  if (update.op == TreeUpdate::Op::kCopy && update.size > kUpdateDataMax) return false;
+  if (update.op == TreeUpdate::Op::kClone &&
+      (update.size == 0 || update.size > kClonedBytesMax || update.argument > update.size))
     return false;
   return update.data.size() == (shape->has_data ? update.size : 0) && has_valid_names(update, shape->names);
+}
+
+bool has_op(std::span<const std::byte> update, TreeUpdate::Op op) {
+  return !update.empty() && update.front() == static_cast<std::byte>(op);
 }
 
 }  // namespace
@@ -100,7 +107,7 @@ std::vector<std::byte> encode_update_head(const TreeUpdate& update) {
   for (const PostImage& inode : update.inodes) encoding::put(head, inode);
   encoding::put_text(head, update.name);
   encoding::put_text(head, update.new_name);
-  if (update.op == TreeUpdate::Op::kCopy) encoding::put(head, update.source);
+  if (update.has_source()) encoding::put(head, update.source);
   return head;
 }
 
@@ -115,16 +122,21 @@ Result<TreeUpdate> decode_update(std::span<const std::byte> bytes) {
       !encoding::take_text(bytes, header.new_name_size, update.new_name)) {
     return fail(EBADMSG);
   }
-  if (update.op == TreeUpdate::Op::kCopy && !encoding::take(bytes, update.source)) return fail(EBADMSG);
+  if (update.has_source() && !encoding::take(bytes, update.source)) return fail(EBADMSG);
   update.data = bytes;
   if (!is_well_formed(update)) return fail(EBADMSG);
   return update;
 }
 
 std::optional<FileRange> copied_range(std::span<const std::byte> update) {
-  if (update.empty() || update.front() != static_cast<std::byte>(TreeUpdate::Op::kCopy)) return std::nullopt;
+  if (!has_op(update, TreeUpdate::Op::kCopy) && !has_op(update, TreeUpdate::Op::kClone)) return std::nullopt;
   const auto decoded = decode_update(update);
   return decoded ? std::optional(decoded->source.range) : std::nullopt;
+}
+
+CopyWork copy_work_of(std::span<const std::byte> update) {
+  if (has_op(update, TreeUpdate::Op::kClone)) return {kCloneChargeBytes, /*is_clone=*/true};
+  return {copied_range(update).value_or(FileRange{}).size};
 }
 
 }  // namespace voldfs::replica

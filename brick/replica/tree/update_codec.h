@@ -48,6 +48,7 @@ struct TreeUpdate {
     kFailedCall = 14,  // Replicates the side effects of a system call that has failed.
     kStore = 15,       // Replicates a store into a memory-mapped file.
     kCopy = 16,        // A write whose data each replica reads from `source` on its own disk.
+    kClone = 17,       // Appends `source` to the file by sharing its blocks. `argument` is CloneRange::reserved_bytes.
   };
 
   // The values of `offset` in a kSetStat, where 0 stands for chmod(2). kOnlyChecks changes nothing, and only checks the
@@ -63,7 +64,9 @@ struct TreeUpdate {
   std::vector<PostImage> inodes{};
   std::string name{}, new_name{};
   std::span<const std::byte> data{};  // The bytes are borrowed.
-  CopySource source{};                // Only for kCopy, which has no data.
+  CopySource source{};                // Only for kCopy and kClone, which have no data. A kClone has no digest.
+
+  bool has_source() const { return op == Op::kCopy || op == Op::kClone; }
 };
 
 // Encodes everything except `update.data`. The complete update is the result followed by the data, which saves a copy
@@ -72,7 +75,9 @@ std::vector<std::byte> encode_update_head(const TreeUpdate& update);
 // Decodes and validates an update, so the result has the post-images and names that its operation requires. Its `data`
 // points into `bytes`. Fails with EBADMSG if the update is malformed.
 Result<TreeUpdate> decode_update(std::span<const std::byte> bytes);
-// Returns the source range of an encoded kCopy, or nullopt for any other or malformed update.
+// Returns the source range of an encoded kCopy or kClone, or nullopt for any other or malformed update.
 std::optional<FileRange> copied_range(std::span<const std::byte> update);
+// Returns the work that an encoded update makes a secondary do with its own copy of another file.
+CopyWork copy_work_of(std::span<const std::byte> update);
 
 }  // namespace voldfs::replica

@@ -53,6 +53,9 @@ class UpdateSink {
   // sync (one of the replicas that replies wait for). Call it inside the change, because no heal can finish and add a
   // receiver during a change.
   virtual bool takes_copies() const { return false; }
+  // Works like takes_copies(), for a kClone. In addition, all those replicas must have the same kind of reflinks, and
+  // none may have a file that is marked as damaged, because a clone is made without comparing its source.
+  virtual bool takes_clones() const { return false; }
   // Has all in-sync replicas read the source range of a copy in parallel, and compares their digests. This replica uses
   // `read`. Call it outside of any change.
   virtual Result<SourceState> read_everywhere(const FileRange& /*range*/, const RangeReader& /*read*/) {

@@ -26,7 +26,7 @@ Result<void> save_whole_file(ServerState& server, int fd, const Id& id) {
       .fd = fd, .id = id, .end = static_cast<uint64_t>(status.st_size), .deallocates = true};
   if (auto fits = check_space_for_deallocation(server.past, range); !fits) return fits;
   // A store can fill a hole, so holes are saved too, including those that a truncation has cut off since the snapshot.
-  range.deallocates = false, range.end = UINT64_MAX;
+  range.deallocates = false, range.is_mapped = true, range.end = UINT64_MAX;
   while (range.begin < range.end) {
     if (server.stopping) return fail(wire::kGrace);
     const SnapshotGate::Pass pass(server.snapshot_gate);

@@ -13,6 +13,8 @@
 #include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/attributes/attr.h"
 #include "brick/store/disk/calls/disk.h"
+#include "brick/store/disk/state/brick_directory.h"
+#include "brick/store/entry/cloned_copy.h"
 #include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
@@ -99,7 +101,7 @@ uint64_t append_offset(uint64_t planned, size_t size, const wire::Attr& after) {
 // that this one does not. Where files are cloned, all data is therefore covered. Each step waits for all replicas, so
 // that none of them builds up a queue of long copies.
 Result<void> unshare_in_steps(const Store& store, const Object& file, uint64_t offset, uint64_t end) {
-  const bool covers_all_data = disk().is_replicated() && store.map_options()[kReflinkCopiesKey] == "on";
+  const bool covers_all_data = disk().is_replicated() && store.directory().clones_copies();
   for (;;) {
     const auto begin = covers_all_data ? next_data(file.fd(), offset) : next_shared(file.fd(), offset, end);
     if (!begin) return fail(begin.error());
@@ -199,6 +201,11 @@ Result<Written> copy_range(Store& store, const Object& from, uint64_t offset_fro
   uint64_t done = 0;
   {
     CallerScope scope(caller);
+    if (store.is_replicated() && store.directory().clones_copies()) {
+      const auto cloned = copy_by_cloning(from.fd(), offset_from, to.fd(), offset_to, size);
+      if (!cloned) return fail(cloned.error());
+      done = *cloned, in += static_cast<off_t>(done), out += static_cast<off_t>(done);
+    }
     while (done < size) {
       const ssize_t copied = disk().copy_file_range(from.fd(), &in, to.fd(), &out, size - done);
       if (copied < 0 && errno == EINTR) continue;

@@ -1,6 +1,8 @@
 #include "brick/store/past/chunks.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/statvfs.h>
 
 #include <spdlog/spdlog.h>
@@ -12,10 +14,13 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/sparse_file.h"
+#include "brick/store/disk/attributes/clone_origin.h"
 #include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/disk/calls/credentials.h"
+#include "brick/store/disk/space/write_room.h"
 #include "brick/store/past/copy_on_write.h"
 #include "brick/wire/status.h"
+#include "brick/wire/steps.h"
 
 namespace voldfs::store::past {
 namespace {
@@ -89,8 +94,9 @@ bool follows_saved_chunks(const Past& past, const SaveStatus& status, uint64_t n
   return true;
 }
 
-// Saves the file's state, and returns the chunks that must be copied in the span where the range starts.
-Result<SpanCopy> plan_copy(Past& past, const ChangedRange& range) {
+// Saves the file's state, and returns the chunks that must be copied in the span where the range starts. With
+// `saves_ahead`, it adds the rest of the span for a sequential writer.
+Result<SpanCopy> plan_copy(Past& past, const ChangedRange& range, bool saves_ahead) {
   CopyOnWrite cow(past, {range.id});
   const auto status = cow.save_state(RecordKey::file(range.id), range.fd);
   if (!status) return fail(status.error());
@@ -101,18 +107,18 @@ Result<SpanCopy> plan_copy(Past& past, const ChangedRange& range) {
   size_t first = range.begin / kChunkBytes % kSpanChunks;
   for (size_t chunk = first; chunk < kSpanChunks && copy.offset(chunk) < range.end; ++chunk) copy.chunks.set(chunk);
   if (auto dropped = drop_unneeded(past, *status, copy); !dropped) return fail(dropped.error());
-  if (copy.chunks.none() || range.deallocates || range.end - range.begin < kSequentialWriteMin) return copy;
+  if (!saves_ahead || copy.chunks.none() || range.deallocates || range.end - range.begin < kSequentialWriteMin)
+    return copy;
   while (!copy.chunks[first]) ++first;
   if (!follows_saved_chunks(past, *status, copy.number(first)) || !KeepingScope::check_space(kSpanBytes)) return copy;
   copy.chunks |= ~ChunkSet() << first;
   return drop_unneeded(past, *status, copy).map([&] { return copy; });
 }
 
-// Links the copy in `tmp` into the layer under the names of its chunks, and removes it from `tmp`. Returns false if the
-// copy is outdated and must be made again, as when a newer snapshot has been taken in the meantime.
-Result<bool> publish(Past& past, SpanCopy copy) {
-  const std::string path = tmp_path(copy.name());
-  const CopyOnWrite cow(past, {copy.id});
+// Links the file `path` in `tmp` into the layer under the names of its chunks, and removes it from `tmp`. Returns false
+// if the copy is outdated and must be made again, as when a newer snapshot has been taken in the meantime. `cow` holds
+// the lock of the file's id.
+Result<bool> publish(Past& past, const CopyOnWrite& cow, const std::string& path, SpanCopy copy) {
   const auto status = cow.save_status(RecordKey::file(copy.id));
   if (!status) return fail(status.error());
   // kUnsaved can also mean that a restore has removed the state record in the meantime.
@@ -137,7 +143,7 @@ Result<bool> publish(Past& past, SpanCopy copy) {
 }
 
 // In a replica set, copy_file_range() lets each replica copy from its own disk. A brick without replicas reads and
-// writes instead, because the system call might clone the extents.
+// writes instead, because the system call might share the blocks.
 Result<void> copy_bytes(int from, uint64_t offset, uint64_t end, int to, std::span<std::byte> buffer) {
   while (offset < end) {
     if (disk().is_replicated()) {
@@ -193,9 +199,79 @@ Result<bool> make_copy(Past& past, int source, SpanCopy copy) {
   for (const auto& [begin, end] : *extents)
     if (done) done = copy_bytes(source, begin, end, file.get(), buffer);
   if (done) done = result_of(disk().fsync(file.get()));
-  const auto is_published = done.and_then([&] { return publish(past, copy); });
+  const auto is_published = done.and_then([&] { return publish(past, CopyOnWrite(past, {copy.id}), path, copy); });
   if (!is_published) remove_leftover(past.dot, path.c_str());  // If the removal fails, the next start removes the file.
   return is_published;
+}
+
+// Returns the ranges of consecutive chunks. The last one is not cut at `copy.limit`, because a clone must be aligned.
+Extents extents_of(const SpanCopy& copy) {
+  Extents extents;
+  for (size_t chunk = 0; chunk < kSpanChunks; ++chunk) {
+    if (!copy.chunks[chunk]) continue;
+    if (extents.empty() || extents.back().second != copy.offset(chunk)) extents.emplace_back(copy.offset(chunk), 0);
+    extents.back().second = copy.offset(chunk + 1);
+  }
+  return extents;
+}
+
+// Returns how many bytes of [begin, end) lie outside of the changed range, and so will stay shared with the live file.
+uint64_t untouched_bytes(const ChangedRange& range, uint64_t begin, uint64_t end) {
+  return end - begin - (std::clamp(range.end, begin, end) - std::clamp(range.begin, begin, end));
+}
+
+// Clones the chunks into the empty file `to`.
+Result<void> clone_chunks(int source, const ChangedRange& range, const SpanCopy& copy, int to) {
+  // btrfs clones only between files that both have checksums, or both have none.
+  if (int flags = 0; ::ioctl(source, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_NOCOW_FL))
+    disable_copy_on_write(to, disk());
+  const Extents extents = extents_of(copy);
+  CloneOrigin origin{.file = {}, .begin = extents.front().first, .end = extents.back().second};
+  uint64_t cloned_end = 0;
+  for (const auto& [begin, end] : extents) {
+    const uint64_t untouched = untouched_bytes(range, begin, std::min(end, copy.limit));
+    const ssize_t size = disk().clone_range({source, begin, to, begin % kSpanBytes, end - begin, untouched});
+    if (size < 0) return fail_errno();
+    if (size > 0) cloned_end = begin + static_cast<uint64_t>(size);
+    origin.untouched_bytes += untouched;
+  }
+  if (cloned_end > copy.limit && disk().ftruncate(to, static_cast<off_t>(copy.limit % kSpanBytes)) != 0)
+    return fail_errno();
+  return (disk().is_replicated() ? disk().key_at(source, "") : InodeKey()).and_then([&](const InodeKey& key) {
+    origin.file = key;
+    return set_xattr(to, kXattrCloneOrigin, wire::bytes_of(origin));
+  });
+}
+
+// Clones the chunks, and returns the result of publish(). Returns nullopt if the caller should copy them instead, which
+// also reports any error of the source.
+//
+// No sync is needed. A write to a shared block goes to a new block, and takes effect by a change of metadata that
+// becomes durable no earlier than the chunk's name. A crash before that leaves a file in `tmp`, which the start
+// removes.
+std::optional<Result<bool>> make_clone(Past& past, int source, const ChangedRange& range, const SpanCopy& copy) {
+  // The shared blocks count as used, so a clone requires as much free space as a copy.
+  const uint64_t bytes = copy.chunks.count() * std::min(kChunkBytes, copy.limit);
+  if (auto space = KeepingScope::check_space(bytes); !space) return fail(space.error());
+  const RootScope root;
+  const std::string path = tmp_path(Id::random().hex());
+  const unique_fd file(disk().openat(past.dot, path.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (!file) return fail_errno();
+  std::optional<Result<bool>> is_published;
+  if (clone_chunks(source, range, copy, file.get())) {
+    const CopyOnWrite cow(past, {copy.id});
+    is_published = publish(past, cow, path, copy);
+    // Even after a failure, some of the chunks may be in the layer.
+    if (auto ordered = past.records.after_unsynced_chunk(); !ordered) is_published = fail(ordered.error());
+  }
+  if (!is_published || !*is_published) remove_leftover(past.dot, path.c_str());
+  return is_published;
+}
+
+Result<bool> save_span(Past& past, int source, const ChangedRange& range, const SpanCopy& copy, bool clones) {
+  if (auto is_published = clones ? make_clone(past, source, range, copy) : std::nullopt) return *is_published;
+  if (copy.chunks.count() < kSequentialChunks) ::posix_fadvise(source, 0, 0, POSIX_FADV_RANDOM);
+  return make_copy(past, source, copy);
 }
 
 // Removes from `copy` the chunks that are holes. Returns the offset of the first chunk after the span that has data.
@@ -231,20 +307,22 @@ Result<uint64_t> count_unsaved(const Past& past, const ChangedRange& range, cons
 
 // The id's lock is not held during the copy, so that writes to chunks that are already saved can continue.
 Result<uint64_t> save_first_span(Past& past, const ChangedRange& range) {
-  auto copy = plan_copy(past, range);
+  auto copy = plan_copy(past, range, /*saves_ahead=*/false);
   std::optional<IdLocks::Guard> only_copier;
+  Result<unique_fd> source;
+  bool clones = false;
   if (copy && copy->chunks.any()) {
     only_copier.emplace(past.spans, IdLocks::Ids{lock_of_span(*copy)});
-    copy = plan_copy(past, range);
+    source = reopen_for_reading(range.fd);
+    if (!source) return fail(source.error());
+    clones = !range.is_mapped && disk().can_clone(source->get());
+    copy = plan_copy(past, range, /*saves_ahead=*/!clones);
   }
   if (!copy) return fail(copy.error());
   Result<uint64_t> next = copy->offset(kSpanChunks);
   if (copy->chunks.any()) {
-    const auto source = reopen_for_reading(range.fd);
-    if (!source) return fail(source.error());
-    if (copy->chunks.count() < kSequentialChunks) ::posix_fadvise(source->get(), 0, 0, POSIX_FADV_RANDOM);
     if (range.deallocates) next = drop_holes(source->get(), *copy);
-    const auto is_saved = next && copy->chunks.any() ? make_copy(past, source->get(), *copy) : true;
+    const auto is_saved = next && copy->chunks.any() ? save_span(past, source->get(), range, *copy, clones) : true;
     // If the file was removed and retained in the meantime, the copy has been dropped.
     if (find_id(range.fd).map(is_kept_id) == true) return fail(wire::kStaleHandle);
     if (is_saved != true) return is_saved.map([&](bool) { return range.begin; });
@@ -296,7 +374,7 @@ Result<void> recover_chunks(Past& past, const std::string& name) {
   // A wrong checksum means that the copy was never synced, so the original was not changed.
   if (checksum != copy->checksum) return {};
   if (disk().fsync(file.get()) != 0) return fail_errno();
-  return publish(past, *copy).map([](bool) {});
+  return publish(past, CopyOnWrite(past, {copy->id}), tmp_path(name), *copy).map([](bool) {});
 }
 
 }  // namespace voldfs::store::past

@@ -5,10 +5,11 @@
 // Copy on write for file data. Before bytes that a snapshot shows are overwritten, truncated or punched out, these
 // functions copy them into the snapshot's layer (its directory in `.voldfs/past`; see keeping_disk.h).
 //
-// Data is saved in aligned chunks of 256 KiB, and each chunk is saved at most once in a layer. A copy has to be synced
-// before the original is overwritten. To save syncs, the required chunks of one span (64 chunks, or 16 MiB) are written
-// to a single file in `past/tmp`, which is synced once and then hard-linked into the layer under the name of each
-// chunk. A caller saves a range span by span:
+// Data is saved in aligned chunks of 256 KiB, and each chunk is saved at most once in a layer. The required chunks of
+// one span (64 chunks, or 16 MiB) are put into a single file in `past/tmp`, which is then hard-linked into the layer
+// under the name of each chunk. If the file system has reflinks, that file is a clone, which changes only metadata.
+// Otherwise it is a copy, which has to be synced before the original is overwritten. A caller saves a range span by
+// span:
 //
 //   while (range.begin < range.end) range.begin = *save_first_span(past, range);  // errors are omitted here
 //
@@ -23,11 +24,14 @@ struct ChangedRange {
   uint64_t begin = 0, end = 0;
   // True for a truncation or hole punch, and false for an overwrite. Holes in a deallocated range need not be saved.
   bool deallocates = false;
+  // True if the change consists of later stores into a mapping. Those cannot report a full disk, so the chunks are
+  // copied, and no further blocks become shared.
+  bool is_mapped = false;
 };
 
-// Saves the file's state (its attributes), and then durably saves the chunks of `range` that lie in the span of
-// `range.begin`. It skips the chunks that are already saved or lie beyond the file's size at the snapshot. For a
-// sequential writer, it saves the rest of the span in advance.
+// Saves the file's state (its attributes), and then saves the chunks of `range` that lie in the span of
+// `range.begin`. It skips the chunks that are already saved or lie beyond the file's size at the snapshot. If it
+// has to copy for a sequential writer, it saves the rest of the span in advance.
 //
 // Returns the offset at which the caller should continue, which is at least `range.end` when everything is saved. Fails
 // with ENOSPC if the copy does not fit, and with wire::kStaleHandle if the file has been removed, and moved into a

@@ -289,9 +289,9 @@ Result<void> KeepingDisk::save_data(int fd, uint64_t begin, uint64_t size, bool 
 
 // An append is no exception. Its offset is the end of the file, which after a truncation lies within the old size.
 ssize_t KeepingDisk::pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) {
-  auto saved = save_data(fd, offset, data.size(), false);
-  if (saved && (flags & (RWF_SYNC | RWF_DSYNC))) saved = before_fsync();
-  return saved ? inner_.pwrite(fd, data, offset, flags) : with_errno(saved.error());
+  if (const auto saved = save_data(fd, offset, data.size(), false); !saved) return with_errno(saved.error());
+  const auto call = [&] { return inner_.pwrite(fd, data, offset, flags); };
+  return flags & (RWF_SYNC | RWF_DSYNC) ? sync_after_records(call) : call();
 }
 
 ssize_t KeepingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
@@ -302,6 +302,11 @@ ssize_t KeepingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t
   }
   const auto saved = save_data(to, *to_offset, size, false);
   return saved ? inner_.copy_file_range(from, from_offset, to, to_offset, size) : with_errno(saved.error());
+}
+
+ssize_t KeepingDisk::clone_range(const CloneRange& range) {
+  const auto saved = save_data(range.to, range.to_offset, range.size, false);
+  return saved ? inner_.clone_range(range) : with_errno(saved.error());
 }
 
 // On a full disk, the part that the file has gained since the snapshot is cut off first. That frees space for the copy
@@ -334,16 +339,26 @@ int KeepingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
   return saved ? inner_.fallocate(fd, mode, offset, size) : with_errno(saved.error());
 }
 
-Result<void> KeepingDisk::before_fsync() { return is_keeping() ? past_->records.before_fsync() : Result<void>(); }
+// The sync is counted even without a snapshot, because the first one may be taken while it runs.
+ssize_t KeepingDisk::sync_after_records(const std::function<ssize_t()>& call) {
+  if (!past_) return call();
+  const past::RecordWriter::RunningSync running(past_->records);
+  const auto synced = is_keeping() ? past_->records.before_fsync() : Result<void>();
+  return synced ? call() : with_errno(synced.error());
+}
 
 int KeepingDisk::fsync(int fd) {
-  const auto synced = before_fsync();
-  return synced ? inner_.fsync(fd) : with_errno(synced.error());
+  return static_cast<int>(sync_after_records([&] { return inner_.fsync(fd); }));
 }
 
 int KeepingDisk::fdatasync(int fd) {
-  const auto synced = before_fsync();
-  return synced ? inner_.fdatasync(fd) : with_errno(synced.error());
+  return static_cast<int>(sync_after_records([&] { return inner_.fdatasync(fd); }));
+}
+
+// The secondaries of a replica set perform a call that waits as an fdatasync.
+int KeepingDisk::sync_file_range(int fd, off_t offset, off_t size, unsigned flags) {
+  const auto call = [&] { return inner_.sync_file_range(fd, offset, size, flags); };
+  return is_replicated() && (flags & SYNC_FILE_RANGE_WAIT_AFTER) ? static_cast<int>(sync_after_records(call)) : call();
 }
 
 }  // namespace voldfs::store

@@ -76,7 +76,7 @@ class KeepingDisk : public Disk {
   // before it copies any data.
   Result<bool> prepare_deallocation(int fd, uint64_t begin, uint64_t end);
 
-  // These methods save what the call would destroy, and then forward it. fsync() and fdatasync() first make sure that
+  // These methods save what the call would destroy, and then forward it. The methods that sync a file make sure that
   // new records become durable no later than the file.
   int openat(int dir, const char* path, int flags, mode_t mode) override;
   int mkdirat(int dir, const char* path, mode_t mode) override;
@@ -93,11 +93,13 @@ class KeepingDisk : public Disk {
   int set_flags(int fd, int flags) override;
   ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) override;
   ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) override;
+  ssize_t clone_range(const CloneRange& range) override;
   int ftruncate(int fd, off_t size) override;
   int truncate(int fd, off_t size) override;
   int fallocate(int fd, int mode, off_t offset, off_t size) override;
   int fsync(int fd) override;
   int fdatasync(int fd) override;
+  int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) override;
   // Returns whether the inode of a removed file may be retained for a snapshot instead of being freed.
   bool keeps_removed() const override { return past_ && past_->directory->has_snapshots(); }
 
@@ -108,9 +110,7 @@ class KeepingDisk : public Disk {
     inner_.store_mapped(file, offset, bytes, change);
   }
   int syncfs(int fd) override { return inner_.syncfs(fd); }
-  int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) override {
-    return inner_.sync_file_range(fd, offset, size, flags);
-  }
+  bool can_clone(int fd) override { return inner_.can_clone(fd); }
   timespec reported_ctime(int at, const char* path, const timespec& own) override {
     return inner_.reported_ctime(at, path, own);
   }
@@ -148,7 +148,8 @@ class KeepingDisk : public Disk {
   uint64_t prepared_until(const Deallocation& deallocation);
   Result<void> save_data(int fd, uint64_t begin, uint64_t size, bool deallocates);
   int set_size(int fd, off_t size, const std::function<int(off_t)>& call);
-  Result<void> before_fsync();
+  // Runs `call`, which syncs a file, and returns its result.
+  ssize_t sync_after_records(const std::function<ssize_t()>& call);
 
   Disk& inner_;
   std::unique_ptr<past::Past> past_;

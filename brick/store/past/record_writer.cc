@@ -106,4 +106,10 @@ Result<void> RecordWriter::before_fsync() {
 
 Result<void> RecordWriter::before_name_change() { return has_fsynced_ ? sync_records() : Result<void>(); }
 
+// A sync that starts after this check sees the new record in before_fsync().
+Result<void> RecordWriter::after_unsynced_chunk() {
+  note_record();
+  return running_syncs_ != 0 ? sync_records() : Result<void>();
+}
+
 }  // namespace voldfs::store::past

@@ -22,6 +22,18 @@ namespace voldfs::store::past {
 // thread's current Disk, with root's credentials. All paths are relative to `.voldfs`.
 class RecordWriter {
  public:
+  // Exists from before the call of before_fsync() until the sync of a user's file has returned.
+  class RunningSync {
+   public:
+    explicit RunningSync(RecordWriter& writer) : count_(writer.running_syncs_) { ++count_; }
+    ~RunningSync() { --count_; }
+    RunningSync(const RunningSync&) = delete;
+    RunningSync& operator=(const RunningSync&) = delete;
+
+   private:
+    std::atomic<unsigned>& count_;
+  };
+
   // `dot` is a descriptor of `.voldfs`. Both arguments must outlive this object.
   RecordWriter(int dot, Layers& layers);
 
@@ -43,13 +55,16 @@ class RecordWriter {
   void note_record() { ++made_; }
 
   // A change must not become durable before its records do. The journals of ext4 and xfs guarantee that order, so there
-  // these two methods do nothing. On other file systems they call syncfs(2) if there are unsynced records.
+  // these three methods do nothing. On other file systems they call syncfs(2) if there are unsynced records.
   //
   // Call before every fsync.
   Result<void> before_fsync();
   // Call before a link, unlink or rename. After an fsync, btrfs may add such a change to the log of that fsync (see
   // btrfs_log_new_name in the kernel), which would make it durable too early.
   Result<void> before_name_change();
+  // Call after a chunk that was not synced has been linked into its layer, and before the id's lock is released. An
+  // fsync that is already running could otherwise make the overwrite durable without the chunk.
+  Result<void> after_unsynced_chunk();
 
  private:
   // After this many links of one empty file, the next marker is a new file.
@@ -70,6 +85,7 @@ class RecordWriter {
   // process may have left unsynced records.
   std::atomic<uint64_t> made_ = 1, synced_ = 0;
   std::atomic<bool> has_fsynced_ = true;  // True if an fsync may have happened since the last sync of the records.
+  std::atomic<unsigned> running_syncs_ = 0;
   Mutex<LockLevel::kLeaf> mutex_;
   // The empty file of which new markers are hard links.
   std::shared_ptr<const unique_fd> marker_ GUARDED_BY(mutex_);

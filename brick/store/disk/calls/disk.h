@@ -18,6 +18,16 @@
 
 namespace voldfs::store {
 
+// The arguments of Disk::clone_range().
+struct CloneRange {
+  int from = -1;
+  uint64_t from_offset = 0;
+  int to = -1;
+  uint64_t to_offset = 0, size = 0;
+  // How many of the bytes a replica keeps free for as long as they are shared (see replica::SharedSpace).
+  uint64_t reserved_bytes = 0;
+};
+
 // Makes every change of a brick's tree: the users' files, and those of `.voldfs/` that replicas share. PlainDisk only
 // calls the kernel. At the primary of a replica set, RecordingDisk also sends each outcome to the other replicas, and
 // KeepingDisk saves what snapshots need. No method has a default, so a new one does not compile until each of the three
@@ -63,6 +73,13 @@ class Disk {
   // `flags`: RWF_APPEND, RWF_SYNC and RWF_DSYNC of pwritev2(2).
   MUST_USE virtual ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) = 0;
   MUST_USE virtual ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) = 0;
+  // Returns whether clone_range() is likely to work for this open regular file. In a replica set, that depends on all
+  // replicas, and can change at any time.
+  MUST_USE virtual bool can_clone(int fd) = 0;
+  // Appends a range of one file to another by sharing its blocks (see reflink.h). `to_offset` must not be below the
+  // size of `to`. Like copy_file_range(2), it returns the number of bytes, which is 0 at the end of the source and may
+  // be short. After a failure, the caller can copy the bytes instead.
+  MUST_USE virtual ssize_t clone_range(const CloneRange& range) = 0;
   MUST_USE virtual int ftruncate(int fd, off_t size) = 0;
   MUST_USE virtual int truncate(int fd, off_t size) = 0;  // The file need not be open for writing.
   MUST_USE virtual int fallocate(int fd, int mode, off_t offset, off_t size) = 0;

@@ -8,10 +8,13 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 
+#include "brick/base/disk/reflink.h"
 #include "brick/base/disk/shared_blocks.h"
 #include "brick/base/disk/sync_file_system.h"
+#include "brick/base/system_call.h"
 #include "brick/store/disk/calls/magic_link.h"
 #include "brick/store/disk/calls/xattrat.h"
 
@@ -85,6 +88,18 @@ ssize_t PlainDisk::pwrite(int fd, std::span<const std::byte> data, off_t offset,
 
 ssize_t PlainDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
   return ::copy_file_range(from, from_offset, to, to_offset, size, 0);
+}
+
+bool PlainDisk::can_clone(int fd) { return reflinks_of(fd) != Reflinks::kNone; }
+
+ssize_t PlainDisk::clone_range(const CloneRange& range) {
+  struct stat source {};
+  if (::fstat(range.from, &source) != 0) return -1;
+  const auto end = static_cast<uint64_t>(source.st_size);
+  const uint64_t size = std::min(range.size, end - std::min(end, range.from_offset));
+  if (size == 0) return 0;
+  const auto cloned = clone_blocks(range.from, range.from_offset, range.to, range.to_offset, size);
+  return cloned ? static_cast<ssize_t>(size) : with_errno(cloned.error());
 }
 
 int PlainDisk::ftruncate(int fd, off_t size) { return ::ftruncate(fd, size); }

@@ -24,6 +24,8 @@ class PlainDisk : public Disk {
   ssize_t pread(int fd, std::span<std::byte> out, off_t offset) override;
   ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) override;
   ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) override;
+  bool can_clone(int fd) override;
+  ssize_t clone_range(const CloneRange& range) override;
   int ftruncate(int fd, off_t size) override;
   int truncate(int fd, off_t size) override;
   int fallocate(int fd, int mode, off_t offset, off_t size) override;

@@ -239,6 +239,7 @@ void BrickDirectory::heed_options() {
   is_only_brick_ = std::ranges::count(map_.bricks, false, &MapDocument::Brick::is_gone) == 1;
   is_leaving_ = map_.moves.leaving.has(identity_.ordinal);
   min_free_percent_ = kMinFreeOption.stored(map_.options).value_or(options_.min_free_percent);
+  clones_copies_ = kReflinkCopiesOption.in(map_.options);
 }
 
 void BrickDirectory::apply_write_protection(const MapDocument& map) {

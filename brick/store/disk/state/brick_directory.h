@@ -60,6 +60,7 @@ class BrickDirectory {
   bool is_leaving() const { return is_leaving_.load(); }
   bool is_only_brick() const { return is_only_brick_.load(); }
   uint32_t min_free_percent() const { return min_free_percent_.load(); }
+  bool clones_copies() const { return clones_copies_.load(); }  // The option brick.reflink-copies.
   WriteProtection::State write_protection() const {
     return protection_ ? protection_->state() : WriteProtection::State{};
   }
@@ -97,6 +98,7 @@ class BrickDirectory {
   MapDocument map_;
   std::atomic<uint64_t> maps_taken_{1};
   std::atomic<uint32_t> min_free_percent_{1};
+  std::atomic<bool> clones_copies_{false};
   std::atomic<bool> has_moves_{false}, has_snapshots_{false}, is_leaving_{false}, is_only_brick_{false};
 };
 

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "brick/replica/tree/name_suspects.h"
+#include "brick/store/disk/attributes/clone_origin.h"
 #include "brick/store/disk/attributes/xattr.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 
@@ -63,6 +64,34 @@ TEST_F(HealProvisional, Reads_MakeTheCopiesEqual) {
   read("image", 17 * kMiB - 1, 10);
   expect_equal_trees();
   EXPECT_EQ(describe_ctimes(source.tree()), describe_ctimes(target.tree()));
+}
+
+// The target has a first overwrite and its cloned chunk, which the primary has lost or has not published yet.
+TEST_F(HealProvisional, ClonedChunk_LosesItsName_TheOverwriteIsUndoneAtOnce) {
+  make_file("image", 64 * kMiB);
+  const InodeKey image = source.tree().key_of(open("image").get()).value();
+  for (const uint64_t at : {kMiB, 17 * kMiB}) {
+    const store::CloneOrigin origin{image, at, at + kMiB / 4};
+    ASSERT_EQ(disk().setxattrat(open(std::to_string(at / kMiB)).get(), "", store::kXattrCloneOrigin,
+                                std::as_bytes(std::span(&origin, 1)), 0),
+              0);
+  }
+  join(target);
+  for (size_t at = kMiB; at < 64 * kMiB; at += 16 * kMiB) {
+    write("image", 100, at);
+    target.overwrite("image", static_cast<off_t>(at), "ahead");
+  }
+  primary->drop(target);
+  unlink("1");
+  rename("17", "tmp");
+  black_out();
+  ASSERT_EQ(primary->heal(target, kMayDefer).error, "");
+  const unique_fd healed = open_entry(target.root(), "image").value();
+  for (size_t at = kMiB; at < 64 * kMiB; at += 16 * kMiB) {
+    std::string text(5, '\0');
+    ASSERT_EQ(::pread(healed.get(), text.data(), text.size(), static_cast<off_t>(at)), 5);
+    EXPECT_EQ(text == "ahead", at > 32 * kMiB) << at;
+  }
 }
 
 TEST_F(HealProvisional, SetHasServed_NothingIsDeferred) {

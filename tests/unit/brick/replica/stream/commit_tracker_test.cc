@@ -101,7 +101,7 @@ TEST_F(CommitTrackerTest, Chain_EndsWithTheTerm) {
 
 TEST_F(CommitTrackerTest, CopyInTheBuffer_ReachesNoOlderReleaseAndNoReplicaOutOfSync) {
   constexpr Position kCopy{1, 5};
-  buffer_.append(kCopy, {struct_bytes(RecordHeader{kCopy, RecordKind::kUpdate, 0, 0, 0})}, 1);
+  buffer_.append(kCopy, {struct_bytes(RecordHeader{kCopy, RecordKind::kUpdate, 0, 0, 0})}, {1});
   EXPECT_TRUE(commits_.attach(first_, kLast));
   first_.known = kLinkCtimes;
   EXPECT_FALSE(commits_.attach(first_, kLast));
@@ -109,6 +109,25 @@ TEST_F(CommitTrackerTest, CopyInTheBuffer_ReachesNoOlderReleaseAndNoReplicaOutOf
   EXPECT_FALSE(commits_.attach(second_, kLast));
   EXPECT_TRUE(commits_.attach(second_, kCopy));
   EXPECT_FALSE(commits_.do_all_take_copies());
+}
+
+TEST_F(CommitTrackerTest, Clones_NeedTheSameReflinksEverywhere_AndReachNoOlderRelease) {
+  const auto report = [this](const auto& link, Reflinks reflinks) {
+    Report sent;
+    sent.applied = kLast.index, sent.reflinks = reflinks;
+    commits_.take_report(link.peer(), sent);
+  };
+  report(first_, Reflinks::kXfs);
+  for (const Reflinks second : {Reflinks::kNone, Reflinks::kBtrfs, Reflinks::kXfs}) {
+    report(second_, second);
+    EXPECT_EQ(commits_.do_all_take_copies(Reflinks::kXfs), second == Reflinks::kXfs);
+  }
+  constexpr Position kClone{1, 5};
+  buffer_.append(kClone, {struct_bytes(RecordHeader{kClone, RecordKind::kUpdate, 0, 0, 0})}, {1, true});
+  second_.known = kLinkFeatures & ~kLinkClones;
+  EXPECT_FALSE(commits_.attach(second_, kLast));
+  EXPECT_TRUE(commits_.attach(second_, kClone));
+  EXPECT_FALSE(commits_.do_all_take_copies(Reflinks::kXfs));
 }
 
 TEST_F(CommitTrackerTest, Digests_CountForTheirOwnRecord) {

@@ -59,7 +59,7 @@ TEST_F(ResendBufferTest, Slice_EndsWithALargeRecord) {
 
 TEST_F(ResendBufferTest, CopiedBytes_CountAgainstTheBounds) {
   for (Position position{1, 11}; position.index < 12 + kChunksMax; ++position.index)
-    buffer_.append(position, {struct_bytes(RecordHeader{position, RecordKind::kUpdate, 0, 0, 0})}, kOneAChunk);
+    buffer_.append(position, {struct_bytes(RecordHeader{position, RecordKind::kUpdate, 0, 0, 0})}, {kOneAChunk});
   EXPECT_EQ(buffer_.bytes_after(0), kChunksMax * kChunkBytes);
   EXPECT_FALSE(buffer_.find({1, 10}));
 }

@@ -151,6 +151,7 @@ class CollectingSink : public UpdateSink {
   }
   void end(Ticket) override { EXPECT_TRUE(std::exchange(under_way(), std::nullopt)); }
   bool takes_copies() const override { return true; }
+  bool takes_clones() const override { return clones; }
   Result<SourceState> read_everywhere(const FileRange& range, const RangeReader& read) override {
     EXPECT_FALSE(under_way());
     return digest_of_range(range, read).map([this](uint64_t) { return source_state; });
@@ -167,6 +168,7 @@ class CollectingSink : public UpdateSink {
   }
 
   SourceState source_state = SourceState::kShared;
+  bool clones = false;
   int refusal = 0;                     // an errno for begin()
   std::function<void()> before_begin;  // runs once
   std::vector<Appended> updates;

@@ -22,6 +22,23 @@ TEST(UpdateCodec, Allocate_HasItsDocumentedBytesAndNoOtherLength) {
   EXPECT_FALSE(decode_update(bytes));
 }
 
+TEST(UpdateCodec, Clone_HasItsDocumentedBytesAndBounds) {
+  TreeUpdate clone{.op = TreeUpdate::Op::kClone,
+                   .argument = 1,
+                   .offset = 2,
+                   .size = 3,
+                   .inodes = {{{4, 5}}},
+                   .source = {{{6, 7}, 8, 3}}};
+  const auto bytes = encode_update_head(clone);
+  const std::vector<uint64_t> words{0x1'0000'0111, 2, 3, 4, 5, 0, 0, 0, 0, 0, 0, 0, 0, 6, 7, 8, 3, 0};
+  EXPECT_TRUE(std::ranges::equal(bytes, std::as_bytes(std::span(words))));
+  EXPECT_TRUE(copy_work_of(bytes).is_clone);
+  for (const uint64_t size : {size_t{0}, kClonedBytesMax, kClonedBytesMax + 1}) {
+    clone.size = clone.source.range.size = size;
+    EXPECT_EQ(decode_update(encode_update_head(clone)).has_value(), size == kClonedBytesMax);
+  }
+}
+
 TEST(UpdateCodec, Copy_HasItsDocumentedBytesAndABoundedSource) {
   TreeUpdate copy{
       .op = TreeUpdate::Op::kCopy, .offset = 2, .size = 3, .inodes = {{{4, 5}}}, .source = {{{6, 7}, 8, 3}, 9}};
