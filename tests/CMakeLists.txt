@@ -219,8 +219,8 @@ if(TARGET voldfs_mgmt)
     add_test(NAME disks.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/disks/check_hosts.py ${CMAKE_BINARY_DIR} ${what})
     set_tests_properties(disks.${what} PROPERTIES LABELS mount.managed.fault TIMEOUT 300)
   endforeach()
-  foreach(what model blackout_image blackout_tree large_image busy_is_not_hung hung_secondary hung_primary
-      slow_reads_secondary slow_reads_primary cold_writes)
+  foreach(what model blackout_image blackout_tree blackout_rmdir large_image busy_is_not_hung hung_secondary
+      hung_primary slow_reads_secondary slow_reads_primary cold_writes)
     add_test(NAME disks.spinning.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/disks/check_spinning.py ${CMAKE_BINARY_DIR} ${what})
     set_tests_properties(disks.spinning.${what} PROPERTIES LABELS mount.fault TIMEOUT 600 COST 30)
   endforeach()

@@ -306,7 +306,7 @@ void Store::age() {
   if (impl_->unclean || impl_->owes_scrub) return;
   // A full disk may have put off a removal, for a snapshot that may have been deleted since.
   if (impl_->open_files->nameless_count() != 0) impl_->open_files->remove_unused();
-  directories().tombstones().sweep();
+  directories().sweep();
   if (++impl_->ages % kAgesAnHour != 0) return;
   RootScope scope;
   if (const auto noted = impl_->record.note_serving(); !noted)

@@ -200,6 +200,36 @@ def blackout_tree(build, work):
     expect_at_most("items of the first heal in the larger tree", items[5000], 2 * items[500])
 
 
+def first_heal_bytes(volume):
+    """Cuts the power, and returns the bytes that the first heal afterward has sent."""
+    write_synced(volume.top / "synced", b"synced")
+    volume.black_out()
+    await_first_heal(volume)
+    return int(min(volume.logged(r"(\S+) .*heal_ended .*\bbytes_sent=(\d+) "))[1])
+
+
+def blackout_rmdir(build, work):
+    """Removals of directories do not make the first heal compare the buckets of the index."""
+    volume = SpinningSet(build, work, "rmdir")
+    directories = [volume.top / f"{number // 50}/{number}" for number in range(1500)]
+    for directory in directories:
+        directory.mkdir(parents=True)
+    volume.grow_old()
+    for directory in directories[::100]:
+        (directory.parent / "new").touch()
+    created = first_heal_bytes(volume)
+    await_change(volume)
+    volume.grow_old()
+    for directory in directories[1::100]:
+        directory.rmdir()
+    removed = first_heal_bytes(volume)
+    print(f"the first heal sends {created} bytes after 15 creates, and {removed} after 15 removals", flush=True)
+    await_change(volume)
+    expect("the directories that are gone", [each for each in directories if not each.exists()], directories[1::100])
+    volume.finish()
+    expect_at_most("bytes sent after the removals", removed, 4 * created)
+
+
 def large_image(build, work):
     """At most one random write in ten costs a flush."""
     writes, flushes = 2000, {}
@@ -348,9 +378,9 @@ def cold_writes(build, work):
 
 
 if __name__ == "__main__":
-    checks = {each.__name__: each for each in (model, blackout_image, blackout_tree, large_image, busy_is_not_hung,
-                                               hung_secondary, hung_primary, slow_reads_secondary, slow_reads_primary,
-                                               cold_writes)}
+    checks = {each.__name__: each for each in (model, blackout_image, blackout_tree, blackout_rmdir, large_image,
+                                               busy_is_not_hung, hung_secondary, hung_primary, slow_reads_secondary,
+                                               slow_reads_primary, cold_writes)}
     seed = int(os.environ.get("VOLDFS_SEED") or random.randrange(1 << 32))
     print(f"VOLDFS_SEED={seed}", flush=True)
     random.seed(seed)

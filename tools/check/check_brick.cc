@@ -274,6 +274,8 @@ std::vector<IndexEntry> compare_index(const BrickScan& scan) {
   std::vector<IndexEntry> all;
   for (auto& [id, entry] : entries) {
     if (entry.target == entry.expected || (entry.expected.empty() && !is_gone(scan, handles, entry))) continue;
+    // A replica unlinks the entry of a removed directory some time after the removal.
+    if (entry.expected.empty() && scan.is_replica() && std::ranges::binary_search(scan.tombs, id)) continue;
     all.push_back(std::move(entry));
   }
   return all;

@@ -476,7 +476,10 @@ Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const st
     if (auto buried = store.directories().tombstones().make(body.id); !buried) return buried;
     target = store.directories().find(body.id);  // perhaps it was being made: materialize() looks the other way round
   }
-  if (!target && body.phase == Phase::kCancel) return store.directories().tombstones().take_back(body.id, body.txn);
+  if (!target && body.phase == Phase::kCancel) {
+    store.directories().drop_retired(body.id);
+    return store.directories().tombstones().take_back(body.id, body.txn);
+  }
   // Cleanup may be done twice. But of two that want to take the name away, one alone has done so.
   const bool takes_name = body.phase == Phase::kWhole || (body.flags & wire::kNameIsHere);
   if (!target && target.error().code == wire::kDirRemoved && !takes_name) return {};

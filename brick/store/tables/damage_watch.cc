@@ -128,15 +128,19 @@ void DamageWatch::note_change(const Id& id) {
 
 // The entry stays (disk-format.md, rule 6), so its mtime becomes 0 to say that it has been reported.
 void DamageWatch::note_stale_entry(int index, const Id& id) {
-  const std::string path = IdFolder::path(id);
   const MutexLock lock(mutex_);
   const RootScope scope;
   if (is_noted_stale(index, id)) return;
   // Once for all that a scrub meets. A kill or a power failure in a removal leaves such an entry too.
   if (!is_damaged() && !is_power_failure_ && slot_of(id).was_cut == 0) report(id, read_clock_ns());
+  if (const auto marked = mark_stale(index, id); !marked)
+    spdlog::warn("index_unmarked directory={} error={}", id.hex(), marked.error().code);
+}
+
+Result<void> DamageWatch::mark_stale(int index, const Id& id) {
+  const RootScope scope;
   const std::array<timespec, 2> never{};
-  if (disk().utimensat(index, path.c_str(), never.data()) != 0)
-    spdlog::warn("index_unmarked directory={} error={}", id.hex(), errno);
+  return disk().utimensat(index, IdFolder::path(id).c_str(), never.data()) == 0 ? Result<void>() : fail_errno();
 }
 
 bool DamageWatch::explains_stale_entry(int index, const Id& id) const {

@@ -54,6 +54,9 @@ class DamageWatch {
   void note_stale_entry(int index, const Id& id);
   // Whether that was noted before, or a kill has cut a change of the directory.
   bool explains_stale_entry(int index, const Id& id) const;
+  // Marks an index entry as known to lead to nothing, so that it does not count as damage.
+  static Result<void> mark_stale(int index, const Id& id);
+  static bool is_noted_stale(int index, const Id& id);  // Returns false if the entry cannot be read.
 
   bool is_damaged() const;  // damage was noticed, and no scrub has mended it
   void scrub_begins();
@@ -70,7 +73,6 @@ class DamageWatch {
 
   DamageWatch(File* file, bool is_power_failure, std::function<void()> on_damage)
       : file_(file), on_damage_(std::move(on_damage)), is_power_failure_(is_power_failure) {}
-  static bool is_noted_stale(int index, const Id& id);
   Slot& slot_of(const Id& id) const;
   void report(const Id& id, int64_t when_ns) REQUIRES(mutex_);
 

@@ -4,6 +4,7 @@
 #include <openssl/sha.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -20,6 +21,7 @@
 #include "brick/store/disk/attributes/xattr.h"
 #include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/damage_watch.h"
+#include "brick/store/tables/retired_entries.h"
 #include "brick/store/tables/subdirectories.h"
 #include "brick/wire/status.h"
 
@@ -34,6 +36,12 @@ constexpr off_t kCountedMax = 1 << 20;    // size of a directory whose names are
 bool same_object(int fd1, int fd2) {
   struct stat one, two;
   return fstat(fd1, &one) == 0 && fstat(fd2, &two) == 0 && one.st_dev == two.st_dev && one.st_ino == two.st_ino;
+}
+
+// Retired index entries must not be the reason why a disk has no free inode.
+bool has_spare_inodes(int fd) {
+  struct statvfs space;
+  return fstatvfs(fd, &space) == 0 && (space.f_files == 0 || space.f_ffree > 2 * RetiredEntries::kInodesMax);
 }
 
 // The id of a directory that was put on a brick by hand (disk-format.md, rule 3): the same on every brick.
@@ -139,7 +147,12 @@ EntriesGuard::~EntriesGuard() {
 }
 
 Directories::Directories(int root_fd, int dot_fd, const Handles& handles, const Options& options)
-    : root_fd_(root_fd), handles_(handles), options_(options), index_(dot_fd, "index"), tombstones_(dot_fd) {}
+    : root_fd_(root_fd),
+      handles_(handles),
+      options_(options),
+      index_(dot_fd, "index"),
+      tombstones_(dot_fd),
+      retired_(std::make_unique<RetiredEntries>()) {}
 
 Directories::~Directories() = default;
 
@@ -256,10 +269,10 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
       return insert(*directory);
     }
   }
+  if (auto live = tombstones_.refuse(id, wire::kDirRemoved); !live) return fail(live.error());
   // Removed while its index entry was not (a kill in between), or the number of its inode was given away. The entry
   // stays: the kernel says ESTALE of a directory that it could not read this time too.
   spdlog::warn("index_stale directory={}", id.hex());
-  if (auto live = tombstones_.refuse(id, wire::kDirRemoved); !live) return fail(live.error());
   const bool is_explained = error != ESTALE || (watch_ && watch_->explains_stale_entry(index_.fd(), id));
   if (!is_explained && !unreadable_.are_directories_readable()) return fail(EIO);
   if (watch_) watch_->note_stale_entry(index_.fd(), id);
@@ -367,7 +380,7 @@ Result<DirectoryPtr> Directories::establish(unique_fd fd, const wire::DirRecord&
 }
 
 Result<void> Directories::forget(const Id& id, bool tombstone) {
-  std::lock_guard loading(loading_[IdHash{}(id) % loading_.size()]);
+  std::unique_lock loading(loading_[IdHash{}(id) % loading_.size()]);
   // Before the entry of the index goes, so that one or the other is there at every instant.
   const auto buried = tombstone ? tombstones_.make(id) : Result<void>();
   // It has gone all the same, and who is told of an error would take it to be there.
@@ -383,8 +396,45 @@ Result<void> Directories::forget(const Id& id, bool tombstone) {
     }
   }
   if (gone) gone->set_removed();
+  if (tombstone && buried && retire(id)) {
+    loading.unlock();
+    unlink_retired(retired_->add(id));
+    return {};
+  }
   if (disk().unlinkat(index_.fd(), IdFolder::path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   return {};
+}
+
+// Returns false if the entry is to be unlinked now. The mark keeps the entry from counting as damage if its tombstone
+// goes first, as it does under a primary of release 0.4.0 or older.
+bool Directories::retire(const Id& id) {
+  return disk().is_replicated() && !retired_->is_in_busy_bucket(id) && has_spare_inodes(index_.fd()) &&
+         DamageWatch::mark_stale(index_.fd(), id).has_value();
+}
+
+// The directory may have come back since. write_index() has then made a new entry, which has no mark.
+void Directories::unlink_retired(const std::vector<Id>& ids) {
+  for (const Id& id : ids) {
+    RootScope scope;
+    std::lock_guard loading(loading_[IdHash{}(id) % loading_.size()]);
+    if (DamageWatch::is_noted_stale(index_.fd(), id)) remove_leftover(index_.fd(), IdFolder::path(id).c_str());
+  }
+}
+
+bool Directories::is_retired(const Id& id) const {
+  return tombstones_.absence_of(id).code == wire::kDirRemoved && DamageWatch::is_noted_stale(index_.fd(), id);
+}
+
+// A directory that was unreadable for a while has the mark too, so the entry must also lead to nothing.
+void Directories::drop_retired(const Id& id) {
+  if (!DamageWatch::is_noted_stale(index_.fd(), id)) return;
+  if (const auto found = find_uninspected(id); !found && found.error().code == wire::kDirRemoved) unlink_retired({id});
+}
+
+// Entries that an earlier primary has retired are not in retired_. They go with their tombstones.
+void Directories::sweep() {
+  const uint8_t bucket = tombstones_.sweep([this](const Id& id) { drop_retired(id); });
+  unlink_retired(retired_->take(bucket));
 }
 
 size_t Directories::open_count() const {
@@ -398,10 +448,11 @@ Result<std::vector<Id>> Directories::list(const Id& after, size_t max) const {
     const auto names = names_in(index_.fd(), IdFolder::bucket(static_cast<uint8_t>(bucket)).c_str());
     if (!names && names.error().code == ENOENT) continue;
     if (!names) return fail(names.error());
-    for (const std::string& name : *names)
-      if (const auto id = Id::parse(name); id && *id > after) ids.push_back(*id);
+    for (const std::string& name : *names) {
+      if (ids.size() == max) break;
+      if (const auto id = Id::parse(name); id && *id > after && !is_retired(*id)) ids.push_back(*id);
+    }
   }
-  if (ids.size() > max) ids.resize(max);
   return ids;
 }
 

@@ -25,6 +25,7 @@ namespace voldfs::store {
 class DamageWatch;
 class Handles;
 class QuotaLedger;
+class RetiredEntries;
 
 // A directory that is on this brick: an open descriptor and its record, decoded. Found by id through
 // Directories; lives as long as somebody holds it, also when it has been removed meanwhile (system calls on
@@ -125,7 +126,12 @@ class Directories {
   Result<DirectoryPtr> establish(unique_fd fd, const wire::DirRecord& record, bool is_fresh = false);
 
   // The directory is gone from the disk: removes it from cache and index. `tombstone`: its id never comes back.
+  // With a tombstone, a replica may only retire the index entry, and unlink it later (retired_entries.h).
   Result<void> forget(const Id& id, bool tombstone);
+  // Unlinks the index entry if it is the retired entry of a removed directory. Call it before the tombstone goes.
+  void drop_retired(const Id& id);
+  // Unlinks the retired entries and the old tombstones of the next bucket. One thread calls it 256 times an hour.
+  void sweep();
   Tombstones& tombstones() { return tombstones_; }
   UnreadablePaths& unreadable() { return unreadable_; }
 
@@ -163,6 +169,9 @@ class Directories {
   Result<DirectoryPtr> find_uninspected(const Id& id);
   void evict(const DirectoryPtr& directory);
   Result<DirectoryPtr> open_indexed(const Id& id);
+  bool retire(const Id& id);
+  void unlink_retired(const std::vector<Id>& ids);
+  bool is_retired(const Id& id) const;
   Result<void> write_index(const Id& id, int fd, bool may_replace = true);
   Result<DirectoryPtr> load(unique_fd fd, const Id& expected);
   Result<void> adopt(int fd, const Id& id, const Id& parent);
@@ -173,6 +182,7 @@ class Directories {
   const Options options_;
   const IdFolder index_;
   Tombstones tombstones_;
+  const std::unique_ptr<RetiredEntries> retired_;
   UnreadablePaths unreadable_{root_fd_};
   std::shared_ptr<DamageWatch> watch_;
   DirectoryPtr root_;                   // keeps it from being evicted

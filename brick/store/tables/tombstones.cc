@@ -64,8 +64,9 @@ Result<void> Tombstones::take_back(const Id& id, const Id& txn) {
   return {};
 }
 
-void Tombstones::sweep() {
-  const std::string bucket = IdFolder::bucket(next_swept_++);
+uint8_t Tombstones::sweep(const std::function<void(const Id&)>& before_removal) {
+  const uint8_t number = next_swept_++;
+  const std::string bucket = IdFolder::bucket(number);
   if (next_swept_ == 0) {
     std::lock_guard lock(file_mutex_);
     file_.reset();  // the next ones are of another age
@@ -76,11 +77,14 @@ void Tombstones::sweep() {
     struct stat stat;
     if (fstatat(folder_.fd(), path.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0) return true;
     // Links come and go with the change time. A symbolic link is an older program's: an entry of the index, moved here.
-    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) < oldest) remove_leftover(folder_.fd(), path.c_str());
+    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) >= oldest) return true;
+    if (const auto id = Id::parse(entry.d_name)) before_removal(*id);
+    remove_leftover(folder_.fd(), path.c_str());
     return true;
   });
   if (!swept && swept.error().code != ENOENT)
     spdlog::warn("tombstones_unread bucket={} error={}", bucket, swept.error().code);
+  return number;
 }
 
 }  // namespace voldfs::store

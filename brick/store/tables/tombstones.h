@@ -1,6 +1,7 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <mutex>
 
 #include "brick/base/result.h"
@@ -32,7 +33,8 @@ class Tombstones {
   Result<void> take_back(const Id& id, const Id& txn);
 
   // Removes those older than 24 hours from the next one of 256 buckets. Called 256 times an hour, by one thread.
-  void sweep();
+  // Calls `before_removal` with the id of each, and returns the bucket.
+  uint8_t sweep(const std::function<void(const Id&)>& before_removal);
 
  private:
   struct Removal {

@@ -249,7 +249,7 @@ TEST_F(OpsDirectory, Tombstones_GoAfterADay) {
     return tombstone(id);
   };
   const auto sweep_for_an_hour = [&] {
-    for (int i = 0; i < 256; ++i) brick_.store().directories().tombstones().sweep();
+    for (int i = 0; i < 256; ++i) brick_.store().directories().sweep();
   };
   sweep_for_an_hour();
   const std::string old = removed(), as_old = removed();
