@@ -166,6 +166,18 @@ TEST_F(DirtyLogTest, RandomWritesToAnImage_NeedFewSyncs_WhateverItsSize) {
   }
 }
 
+// A set that cannot defer the comparison reads these ranges before it serves clients.
+TEST_F(DirtyLogTest, ThreeDozenScatteredWrites_DirtyAtMost21GiB_WhateverTheSizeOfTheImage) {
+  std::mt19937_64 random(test::begin_with_seed());
+  for (const uint64_t gib : {100U, 1'024U}) {
+    for (int i = 0; i < 36; ++i) change(data(gib, (random() % (gib << 18)) << 12, 4096));
+    uint64_t dirty_bytes = 0;
+    for (const Region& region : log->regions()) dirty_bytes += region.end - region.begin;
+    EXPECT_LE(dirty_bytes, uint64_t{21} << 30) << gib;
+    checkpoint(), checkpoint();
+  }
+}
+
 TEST_F(DirtyLogTest, ScatteredAndBusyDirectories_StandForFewInodes_WhateverTheSizeOfTheTree) {
   std::mt19937_64 random(test::begin_with_seed());
   for (const uint64_t keys : {10'000U, 100'000U, 1'000'000U}) {
