@@ -4,6 +4,7 @@
 import mmap
 import os
 import random
+import struct
 import sys
 import tempfile
 import time
@@ -200,34 +201,39 @@ def blackout_tree(build, work):
     expect_at_most("items of the first heal in the larger tree", items[5000], 2 * items[500])
 
 
-def first_heal_bytes(volume):
-    """Cuts the power, and returns the bytes that the first heal afterward has sent."""
-    write_synced(volume.top / "synced", b"synced")
-    volume.black_out()
-    await_first_heal(volume)
-    return int(min(volume.logged(r"(\S+) .*heal_ended .*\bbytes_sent=(\d+) "))[1])
+def dirty_buckets(replica):
+    """Returns how many buckets of the index of directories the dirty-region log of a stopped replica covers."""
+    inodes, everything = 5, 4  # kinds of records
+    records = list(struct.iter_unpack("<4xBB2xQ8xQ", (replica.brick / ".voldfs/replica/dirty").read_bytes()))
+
+    def is_dirty(bucket):
+        key_term, serial = struct.unpack_from("<QQ", os.getxattr(bucket, "trusted.voldfs.k"))
+        return any(kind == everything or (kind, term, index) == (inodes, key_term, serial >> 4 * level)
+                   for kind, level, term, index in records)
+
+    return sum(map(is_dirty, (replica.brick / ".voldfs/index").iterdir()))
 
 
 def blackout_rmdir(build, work):
-    """Removals of directories do not make the first heal compare the buckets of the index."""
+    """Removals of directories leave the buckets of the index clean, so the start after a blackout skips them."""
     volume = SpinningSet(build, work, "rmdir")
     directories = [volume.top / f"{number // 50}/{number}" for number in range(1500)]
     for directory in directories:
         directory.mkdir(parents=True)
     volume.grow_old()
-    for directory in directories[::100]:
-        (directory.parent / "new").touch()
-    created = first_heal_bytes(volume)
-    await_change(volume)
-    volume.grow_old()
-    for directory in directories[1::100]:
+    removed = directories[1::100]
+    for directory in removed:
         directory.rmdir()
-    removed = first_heal_bytes(volume)
-    print(f"the first heal sends {created} bytes after 15 creates, and {removed} after 15 removals", flush=True)
+    write_synced(volume.top / "synced", b"synced")
+    volume.black_out()
+    dirty = [dirty_buckets(replica) for replica in volume.replicas]
+    print(f"after {len(removed)} removals, the replicas have {dirty} dirty buckets", flush=True)
+    volume.start()
     await_change(volume)
-    expect("the directories that are gone", [each for each in directories if not each.exists()], directories[1::100])
+    expect("the directories that are gone", [each for each in directories if not each.exists()], removed)
     volume.finish()
-    expect_at_most("bytes sent after the removals", removed, 4 * created)
+    # A wide record for the first keys, among which is the folder of the tombstones, may cover the oldest two buckets.
+    expect_at_most("dirty buckets of the index", max(dirty), 2)
 
 
 def large_image(build, work):
