@@ -21,6 +21,7 @@
 #include "brick/wire/access.h"
 #include "brick/wire/barriers.h"
 #include "brick/wire/echo.h"
+#include "brick/wire/file_state.h"
 #include "brick/wire/frame.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/proof.h"
@@ -229,7 +230,7 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   hello.session = session;
   hello.version_min = hello.version_max = wire::kVersion;
   hello.kind = kind;
-  hello.features = wire::kFeatureBarriers | wire::kFeatureEcho |
+  hello.features = wire::kFeatureBarriers | wire::kFeatureEcho | wire::kFeatureFileState |
                    wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureReplicas |
                    wire::kFeatureHints | (local_ ? wire::kFeatureDescriptors : 0) |
                    (!local_ && options.offers_tls ? wire::kFeatureTls : 0);

@@ -10,6 +10,7 @@
 #include "brick/client/listing_order.h"
 #include "brick/wire/access.h"
 #include "brick/wire/echo.h"
+#include "brick/wire/file_state.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/snapshot.h"
@@ -200,6 +201,8 @@ Result<void> PendingCall::State::try_send(Patience patience) {
     return end(fail(maybe_done ? wire::kUnsettled : EOPNOTSUPP));  // an older brick
   if (!slot->connection->has_feature(wire::kFeatureEcho) && tells_open_names(request)) return end(fail(EOPNOTSUPP));
   if (!slot->connection->has_feature(wire::kFeatureHints)) header.flags &= static_cast<uint16_t>(~wire::kRequestHints);
+  if (!slot->connection->has_feature(wire::kFeatureFileState))
+    header.flags &= static_cast<uint16_t>(~wire::kRequestFlagFileState);
   if (sent_count++ == 0) {
     header.slot = slot->number;
     header.sequence = ++slot->sequence;

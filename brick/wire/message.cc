@@ -1,6 +1,7 @@
 #include "brick/wire/message.h"
 
 #include "brick/wire/echo.h"
+#include "brick/wire/file_state.h"
 #include "brick/wire/hints.h"
 
 namespace voldfs::wire {
@@ -9,10 +10,10 @@ namespace {
 
 constexpr uint16_t kRequestFlags = kRequestFlagResend | kRequestFlagReclaim | kRequestFlagTakesDescriptor |
                                    kRequestFlagBringsDirectories | kRequestFlagUnfinished | kRequestHints |
-                                   kRequestFlagLosesFrames | kRequestFlagReachesAll;
+                                   kRequestFlagLosesFrames | kRequestFlagReachesAll | kRequestFlagFileState;
 constexpr uint16_t kReplyFlags = kReplyFlagReplayed | kReplyFlagDirectories | kReplyFlagDescriptor | kReplyFlagUnclean |
                                  kReplyFlagNewHere | kReplyFlagRequests | kReplyFlagWriteGrant | kReplyFlagContent |
-                                 kReplyFlagTestPath;
+                                 kReplyFlagTestPath | kReplyFlagAttributes;
 constexpr size_t kXattrPrefix = sizeof(uint16_t) + sizeof(uint32_t);
 
 template <class Header>

@@ -8,7 +8,7 @@
 awk -F ' *[|] *' '
 	function check(condition) { printf "static_assert(%s, \"docs/reference/wire-protocol.md:%d\");\n", condition, NR; rows++ }
 	BEGIN {
-		print "#include <cstddef>\n#include \"brick/wire/access.h\"\n#include \"brick/wire/barriers.h\"\n#include \"brick/wire/echo.h\"\n#include \"brick/wire/hints.h\"\n#include \"brick/wire/ops.h\"\n#include \"brick/wire/quota.h\"\n#include \"brick/wire/read_grant.h\"\n#include \"brick/wire/scrub.h\"\n#include \"brick/wire/snapshot.h\"\n#include \"brick/wire/status.h\"\n#include \"brick/wire/steps.h\"\n#include \"brick/wire/view.h\"\nusing namespace voldfs;\nusing namespace voldfs::wire;"
+		print "#include <cstddef>\n#include \"brick/wire/access.h\"\n#include \"brick/wire/barriers.h\"\n#include \"brick/wire/echo.h\"\n#include \"brick/wire/file_state.h\"\n#include \"brick/wire/hints.h\"\n#include \"brick/wire/ops.h\"\n#include \"brick/wire/quota.h\"\n#include \"brick/wire/read_grant.h\"\n#include \"brick/wire/scrub.h\"\n#include \"brick/wire/snapshot.h\"\n#include \"brick/wire/status.h\"\n#include \"brick/wire/steps.h\"\n#include \"brick/wire/view.h\"\nusing namespace voldfs;\nusing namespace voldfs::wire;"
 		split("u8 u16 u32 u64 i32 i64", integers, " ")
 		for (i in integers) {
 			bits = substr(integers[i], 2)

@@ -9,6 +9,7 @@
 #include "brick/wire/access.h"
 #include "brick/wire/barriers.h"
 #include "brick/wire/echo.h"
+#include "brick/wire/file_state.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/view.h"
@@ -19,7 +20,7 @@ namespace {
 
 // Those that a connection from `peer` has. Writes to a descriptor would not reach the other replicas.
 uint64_t features_of(const Peer& peer, bool is_replica) {
-  return wire::kFeatureBarriers | wire::kFeatureEcho |
+  return wire::kFeatureBarriers | wire::kFeatureEcho | wire::kFeatureFileState |
          wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureHints |
          (is_replica ? wire::kFeatureReplicas : 0) | (peer.trusted && !is_replica ? wire::kFeatureDescriptors : 0);
 }

@@ -9,6 +9,7 @@
 
 #include "brick/server/ops/beside_opens.h"
 #include "brick/server/ops/changed_directories.h"
+#include "brick/server/ops/changed_file.h"
 #include "brick/server/ops/disk_error.h"
 #include "brick/server/ops/footprint.h"
 #include "brick/server/ops/hand_out.h"
@@ -145,6 +146,7 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
       reply.withheld |= !server.leases.changed(session->id(), recalled, move ? &*move : nullptr);
       reply.header.object_sequence = server.leases.now();  // before what follows is looked at
       tell_directories(server.store, request, changed, reply, told);
+      if (status == 0) tell_changed_file(server.store, session->id(), request, is_pinned, reply, told);
     }
     move.reset();
     // A file that a snapshot keeps may be revived, and then its grants must still be recalled.

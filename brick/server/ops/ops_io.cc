@@ -16,6 +16,7 @@
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/past/past.h"
 #include "brick/store/tables/store.h"
+#include "brick/wire/file_state.h"
 
 // Operations on the data of files.
 namespace voldfs::server {
@@ -101,6 +102,12 @@ Intent positioned_intent(const Call& call, const store::Object& file, const wire
   return intent;
 }
 
+// By a read, so that the file system's own rules for the time of access hold.
+Result<void> set_time_of_access(const store::Object& file) {
+  std::byte first{};
+  return store::read_file(file, {&first, 1}, 0, false).map([](size_t) {});
+}
+
 }  // namespace
 
 Result<void> op_read(Call& call) {
@@ -122,6 +129,8 @@ Result<void> op_write(Call& call) {
   if (body->size != call.request.data.size()) return fail(EPROTO);
   auto file = find_file(call, body->object, body->open, O_RDWR);
   if (!file) return fail(file.error());
+  // A write does not fail for the time of an earlier read.
+  if (body->flags & wire::kIoWasRead) static_cast<void>(set_time_of_access(*file));
   const store::WriteHow how = write_how(*body, *file);
   std::optional offset(body->offset);
   if (how.append) offset.reset();
@@ -169,7 +178,6 @@ Result<void> op_write_back(Call& call) {
   return store::set_attr(call.store, *file, change, caller).map([](const store::Counted&) {});
 }
 
-// By a read, so that the file system's own rules for the time of access hold.
 Result<void> op_access(Call& call) {
   const auto body = call.request.as<wire::AccessBody>();
   if (!body) return fail(body.error());
@@ -177,8 +185,7 @@ Result<void> op_access(Call& call) {
   const auto attr = file ? store::attr_of(call.store, *file) : fail(file.error());
   if (!attr) return fail(attr.error());
   if (attr->ctime != body->ctime || attr->ctime_ns != body->ctime_ns) return {};
-  std::byte first{};
-  return store::read_file(*file, {&first, 1}, 0, false).map([](size_t) {});
+  return set_time_of_access(*file);
 }
 
 Result<void> op_fsync(Call& call) {

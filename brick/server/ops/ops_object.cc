@@ -18,6 +18,7 @@
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/store.h"
+#include "brick/wire/file_state.h"
 
 namespace voldfs::server {
 
@@ -136,7 +137,8 @@ Result<void> op_open(Call& call) {
   if (wire::ObjectRef& file = entry->object; reclaim)
     file.handle = call.store.handles().make(opened->object.fd(), file.id, entry->type).value_or(file.handle);
   call.reply.set_body(*entry);
-  if (body->flags & wire::kOpenWithContent) add_content(call, *entry);
+  if ((body->flags & wire::kOpenWithContent) || (call.request.header.flags & wire::kRequestFlagFileState))
+    add_content(call, *entry);
   return {};
 }
 
