@@ -3,9 +3,13 @@
 #include <fcntl.h>
 
 #include <chrono>
+#include <cstring>
+#include <optional>
 #include <stdexcept>
 #include <thread>
 #include <utility>
+
+#include "brick/wire/file_state.h"
 
 namespace voldfs::dht {
 
@@ -24,6 +28,14 @@ namespace {
 using Origin = Change::Origin;
 
 bool is_answered(const wire::Reply& reply) { return reply.header.magic == wire::kReplyMagic; }
+
+// The attributes of the file that the request has changed, if the reply carries them under a grant.
+std::optional<wire::Attr> file_after(const wire::Reply& reply) {
+  wire::Attr attr{};
+  if (!(reply.header.flags & wire::kReplyFlagAttributes) || reply.data.size() != sizeof attr) return std::nullopt;
+  std::memcpy(&attr, reply.data.data(), sizeof attr);
+  return attr_grant_of(reply, attr).may_be_kept ? std::optional(attr) : std::nullopt;
+}
 
 // Grants knows a file's write grant by an id of its own, because its recall leaves the cached pages valid.
 Id id_of_write_grant(Id file) {
@@ -157,11 +169,15 @@ void Coherence::exchanged(const wire::Request& request, const wire::Reply& reply
     if (effect.kind == wire::Effect::Kind::kEntries || effect.kind == wire::Effect::Kind::kPending) continue;
     const NodePtr node = nodes_.find(effect.object);
     if (!node || node->is_directory()) continue;  // replied() has covered the directories
+    const Grant when = age_of_change(reply);
+    // The reply's grant is void if the brick's grants have been dropped since the request was sent.
+    const auto after = when.generation == reply.asked_generation ? file_after(reply) : std::nullopt;
     announce({.node = node,
               .what = Change::kAttributes,
-              .when = age_of_change(reply),
+              .when = when,
               .visibility = effect.visibility,
-              .thread = thread});
+              .thread = thread,
+              .file_after = after ? &*after : nullptr});
   }
 }
 

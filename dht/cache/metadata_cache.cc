@@ -57,6 +57,8 @@ void MetadataCache::own_attributes_changed(const Change& change) {
   } else if (node.location().brick == change.when.brick) {
     // Another brick can change a name of the file, but its sequence does not order the replies of the file's brick.
     node.state().forget_attr(change.when);
+    if (change.file_after && has_settled_blocks(*change.file_after))
+      node.state().note_attr({*change.file_after, change.when});
   }
 }
 

@@ -39,15 +39,17 @@ OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t
       losses_heard_(node->state().durability()->losses_reported()),
       durability_(node->state().durability()) {
   durability_->note_brick(brick, rpc.last_verifier(durability_->brick()));
-  // The reads of a small file come from the ContentCache, and then from the kernel's pages.
-  const bool is_quiet = (flags & (O_ACCMODE | O_TRUNC | O_CREAT | O_EXCL | wire::kOpenDirect)) == O_RDONLY &&
-                        !handed_out_ && entry.attr.size <= wire::kOpenContentMax;
-  if (!is_quiet) node->state().suspend_attr();
-  else if (grant.may_be_kept) node->state().note_attr({entry.attr, grant});
+  // The reply to each write outdates the cached attributes, and the first read at the brick suspends them. The attributes
+  // in the reply to a change may lack another change by this mount that has a lower sequence number.
+  const bool changes_file = flags & (O_TRUNC | O_CREAT | O_EXCL);
+  if (handed_out_ || (flags & wire::kOpenDirect)) node->state().suspend_attr();
+  else if (grant.may_be_kept && !changes_file) node->state().note_attr({entry.attr, grant});
 }
 
 OpenFile::~OpenFile() {
   close();
+  const auto known = (flags_ & O_ACCMODE) != O_RDONLY ? node_->state().attr() : std::nullopt;
+  if (known && !has_settled_blocks(known->attr)) node_->state().forget_attr();
   node_->end_open(std::move(durability_));
 }
 

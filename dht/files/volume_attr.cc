@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <ctime>
 
+#include "brick/wire/file_state.h"
 #include "dht/files/file_call.h"
 #include "dht/files/file_ops.h"
 #include "dht/names/directory_attr.h"
@@ -77,10 +78,17 @@ Result<Entry> get_attr(const Namespace& ns, const NodePtr& node, const OpenFileP
 namespace {
 
 // A cache may take the result of a change for the newest, whatever has been recalled meanwhile (as fs/fuse/dir.c does
-// for SETATTR and LINK). So it comes without a grant.
+// for SETATTR and LINK). So it comes without a grant. The mount's own cache checks grants on use, and gets a file's new
+// attributes from Coherence.
 Result<Entry> not_to_be_kept(Result<Entry> entry) {
   if (entry) entry->attr_grants.clear();
   return entry;
+}
+
+wire::Request setattr_request(const Node& node, const wire::SetattrBody& body) {
+  wire::Request request(wire::Op::kSetattr, body);
+  if (!node.is_directory()) request.header().flags |= wire::kRequestFlagFileState;
+  return request;
 }
 
 // A member that is behind when times are set catches up with both of home's. If the time of access alone is set, its
@@ -106,9 +114,9 @@ Result<Entry> set_attr(const Namespace& ns, const NodePtr& node, const OpenFileP
     const bool truncates = (valid & wire::kSetSize) != 0;
     const auto reply = call_file(
         ns.rpc, file, truncates,
-        [&body](const wire::ObjectRef& object, uint32_t open) {
+        [&](const wire::ObjectRef& object, uint32_t open) {
           body.object = object, body.open = open;
-          return wire::Request(wire::Op::kSetattr, body);
+          return setattr_request(*node, body);
         },
         truncates ? file->while_locked(caller) : caller);
     return note_removed(node, not_to_be_kept(entry_of_node(ns, node, reply, file->brick())));
@@ -118,10 +126,10 @@ Result<Entry> set_attr(const Namespace& ns, const NodePtr& node, const OpenFileP
   const wire::DirRecord before = node->is_directory() ? node->record() : wire::DirRecord{};
   const auto reply = change_object(
       ns, node,
-      [&body, &before](const wire::ObjectRef& object, uint64_t change) {
+      [&](const wire::ObjectRef& object, uint64_t change) {
         body.object = object, body.change = change;
         body.grown = change == before.change + 1 ? before.grown : 0;
-        return wire::Request(wire::Op::kSetattr, body);
+        return setattr_request(*node, body);
       },
       caller, &brick);
   if (reply && node->is_directory()) return not_to_be_kept(stat_directory(ns, node, caller));

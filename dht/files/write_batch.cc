@@ -6,6 +6,7 @@
 #include <bit>
 #include <utility>
 
+#include "brick/wire/file_state.h"
 #include "brick/wire/quota.h"
 
 namespace voldfs::dht {
@@ -24,7 +25,8 @@ WriteBatch::WriteBatch(std::vector<std::byte> storage) : data_(std::move(storage
 }
 
 bool WriteBatch::takes(uint64_t offset, size_t size, bool appends) const {
-  return body_.valid == 0 && data_.size() + size <= wire::kDataMax && (extents_ == 0 || appends == has_appends_) &&
+  return (body_.valid == 0 || only_sets_ctime_) && data_.size() + size <= wire::kDataMax &&
+         (extents_ == 0 || appends == has_appends_) &&
          (extents_ < wire::kWriteBackExtentsMax || continues_last(offset));
 }
 
@@ -36,11 +38,20 @@ void WriteBatch::add(uint64_t offset, std::span<const std::byte> data, bool appe
   if (!continues_last(offset)) body_.offsets[extents_++] = offset;
   body_.sizes[extents_ - 1] += static_cast<uint32_t>(data.size());
   has_appends_ |= appends;
+  if (std::exchange(only_sets_ctime_, false)) body_.valid = 0;
 }
 
 void WriteBatch::set_attributes(const wire::Attr& attr, uint32_t valid) {
   copy_attributes(attr, valid, body_.attr);
   body_.valid |= valid;
+  only_sets_ctime_ = false;
+}
+
+void WriteBatch::repeat_mode(uint32_t mode) {
+  if (body_.valid != 0) return;  // that change sets ctime
+  body_.attr.mode = mode & ALLPERMS;
+  body_.valid = wire::kSetMode;
+  only_sets_ctime_ = true;
 }
 
 // Appends keep their order, so that a crash leaves no hole in a log.
@@ -77,7 +88,9 @@ std::vector<OwnWrites::Range> WriteBatch::ranges() const {
 wire::Request WriteBatch::request(const wire::ObjectRef& object, uint32_t open) const {
   wire::WriteBackBody body = body_;
   body.object = object, body.open = open;
-  return {wire::Op::kWriteBack, body, {}, {}, data_};
+  wire::Request request(wire::Op::kWriteBack, body, {}, {}, data_);
+  request.header().flags |= wire::kRequestFlagFileState;
+  return request;
 }
 
 }  // namespace voldfs::dht

@@ -31,6 +31,8 @@ class WriteBatch {
   // REQUIRES: takes().
   void add(uint64_t offset, std::span<const std::byte> data, bool appends);
   void set_attributes(const wire::Attr& attr, uint32_t valid);
+  // A chmod(2) to the mode that the file has. It only sets ctime, so a later write replaces it.
+  void repeat_mode(uint32_t mode);
 
   // Whether it must not be sent before the brick has answered the earlier one.
   bool must_follow(const WriteBatch& earlier) const;
@@ -49,6 +51,7 @@ class WriteBatch {
   wire::WriteBackBody body_{};
   size_t extents_ = 0;
   bool has_appends_ = false;
+  bool only_sets_ctime_ = false;  // the change of attributes is that of repeat_mode()
   std::vector<std::byte> data_;
 };
 

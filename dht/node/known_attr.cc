@@ -20,6 +20,14 @@ void split(int64_t ns, int64_t& seconds, uint32_t& rest_ns) {
 
 }  // namespace
 
+bool has_settled_blocks(const wire::Attr& attr) {
+  constexpr uint64_t kBlockBytes = 512;
+  constexpr uint64_t kGrowingBytesMin = 64 << 10;  // xfs allocates nothing ahead for a smaller file
+  constexpr uint64_t kOverheadBytes = 16 << 10;    // the rest of the last block, extended attributes, extent trees
+  const uint64_t allocated = attr.blocks * kBlockBytes;
+  return allocated >= attr.size && (attr.size < kGrowingBytesMin || allocated - attr.size <= kOverheadBytes);
+}
+
 void KnownAttr::note(const wire::Attr& attr, const Grant& told) {
   const std::array seconds{attr.atime, attr.mtime, attr.ctime, attr.btime};
   const std::array rest_ns{attr.atime_ns, attr.mtime_ns, attr.ctime_ns, attr.btime_ns};

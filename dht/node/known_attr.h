@@ -13,6 +13,11 @@ namespace voldfs::dht {
 // access, and bricks tell nobody of that.
 inline constexpr int64_t kAttrAgeMaxMs = 3'600'000;
 
+// Whether the file has the blocks that its size needs, and no more. Otherwise their number may change after a write
+// without a recall: xfs frees blocks beyond the end when the brick closes the file, and ZFS counts new blocks only
+// seconds later.
+bool has_settled_blocks(const wire::Attr& attr);
+
 // A file's attributes as its brick has told them last, in little room: a mount knows very many files. Guarded by its
 // owner.
 class KnownAttr {
