@@ -1,13 +1,16 @@
 #include "dht/volume.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <cstdio>
 #include <utility>
 
+#include "brick/wire/file_state.h"
 #include "dht/components.h"
 #include "dht/files/durable_names.h"
 #include "dht/files/file_ops.h"
+#include "dht/files/mode_acl.h"
 #include "dht/files/quota_space.h"
 #include "dht/listing/dir_stream.h"
 #include "dht/names/name_ops.h"
@@ -192,7 +195,7 @@ bool Volume::has_name(const NodePtr& node) const {
 
 Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, const wire::Attr& attr, uint32_t valid,
                               const Caller& caller) {
-  if (auto gathered = parts_->writes.set_attributes(node, attr, valid)) return std::move(*gathered);
+  if (auto gathered = parts_->writes.set_attributes(node, attr, valid, ALLPERMS)) return std::move(*gathered);
   return in_order(*parts_, *node, caller, [&] { return set_attr(parts_->names, node, file, attr, valid, caller); });
 }
 
@@ -210,6 +213,17 @@ Result<std::vector<std::byte>> Volume::getxattr(const NodePtr& node, std::string
 Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::span<const std::byte> value,
                               uint32_t flags, const Caller& caller) {
   return in_order(*parts_, *node, caller, [&] { return set_xattr(parts_->names, node, name, value, flags, caller); });
+}
+
+// A file that has inherited an ACL would lose it, which a change of the mode does not do.
+bool Volume::gather_acl(const NodePtr& node, std::string_view name, std::span<const std::byte> value, uint32_t flags) {
+  if (name != "system.posix_acl_access" || (flags & ~wire::kXattrClearSetgid)) return false;
+  const auto permissions = permissions_of_acl(value);
+  const Grant no_xattrs = node->state().no_xattrs();
+  if (!permissions || Grants::Delivery(grants()).seconds(node->id(), {&no_xattrs, 1}) == 0) return false;
+  wire::Attr attr{};
+  attr.mode = *permissions;
+  return parts_->writes.set_attributes(node, attr, wire::kSetMode, ACCESSPERMS).has_value();
 }
 
 Result<std::vector<std::byte>> Volume::listxattr(const NodePtr& node, const Caller& caller) {
@@ -281,7 +295,11 @@ Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<
 
 Result<wire::WriteReply> Volume::write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                        uint32_t io_flags, const Caller& caller) {
-  return parts_->writes.write(file, offset, data, io_flags, caller);
+  if (!parts_->contents.has_unreported_read(*file)) return parts_->writes.write(file, offset, data, io_flags, caller);
+  // An open's content serves reads only until its first write, and that write is never gathered.
+  auto written = parts_->writes.write(file, offset, data, io_flags | wire::kIoWasRead, caller);
+  if (written) parts_->contents.note_reported(*file);
+  return written;
 }
 
 // What has found room is made durable, also if other writes have not.

@@ -92,6 +92,9 @@ class Volume {
                                           bool* is_granted = nullptr);
   Result<void> setxattr(const NodePtr& node, std::string_view name, std::span<const std::byte> value, uint32_t flags,
                         const Caller& caller);
+  // Gathers a setxattr() that only changes the permission bits of a new file, as setattr() would. Returns false,
+  // and does nothing, for any other.
+  bool gather_acl(const NodePtr& node, std::string_view name, std::span<const std::byte> value, uint32_t flags);
   Result<std::vector<std::byte>> listxattr(const NodePtr& node, const Caller& caller);
   Result<void> removexattr(const NodePtr& node, std::string_view name, const Caller& caller);
   Result<uint32_t> get_flags(const NodePtr& node, const Caller& caller);  // FS_IOC_GETFLAGS

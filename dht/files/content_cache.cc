@@ -62,8 +62,8 @@ std::optional<size_t> ContentCache::read(const OpenFile& file, uint64_t offset, 
   const OpenFile::Address at = file.address();
   {
     const MutexLock lock(mutex_);
-    unreported_[at.object.id] = {
-        at.brick, {at.object, content->attr.ctime, content->attr.ctime_ns, 0}, file.node(), content->is_scanned};
+    unreported_[at.object.id] = {at.brick, {at.object, content->attr.ctime, content->attr.ctime_ns, 0}, file.node(),
+                                 content->is_scanned, file.id()};
   }
   reports_.add(at.brick, at.object.id);
   return size;
@@ -86,6 +86,17 @@ std::optional<ContentCache::Read> ContentCache::find_read(const Id& file) const 
 }
 
 bool ContentCache::has_unreported_read(const Node& node) const { return node.is_file() && find_read(node.id()); }
+
+bool ContentCache::has_unreported_read(const OpenFile& file) const {
+  const auto read = find_read(file.node()->id());
+  return read && read->open == file.id();
+}
+
+void ContentCache::note_reported(const OpenFile& file) {
+  const MutexLock lock(mutex_);
+  const auto found = unreported_.find(file.node()->id());
+  if (found != unreported_.end() && found->second.open == file.id()) unreported_.erase(found);
+}
 
 void ContentCache::report_read(const Node& node) {
   if (const auto read = node.is_file() ? find_read(node.id()) : std::nullopt)

@@ -15,7 +15,8 @@ namespace voldfs::dht {
 // the open's grant holds and this mount has not changed the file.
 //
 // The brick reads them without changing the time of access, because the application may never read. If it does, the
-// brick is told in the background, or before this mount asks for that time. Any thread; mutex_ is a leaf.
+// brick is told in the background, with the open's next write, or before this mount asks for that time. Any thread;
+// mutex_ is a leaf.
 class ContentCache {
  public:
   static constexpr size_t kBytesMax = 16U << 20;  // beyond, opens bring nothing
@@ -32,6 +33,9 @@ class ContentCache {
   std::optional<Entry> attr(const NodePtr& node) const;
 
   bool has_unreported_read(const Node& node) const;
+  // Whether it was a read through this open. The open's write reports it, and note_reported() follows.
+  bool has_unreported_read(const OpenFile& file) const;
+  void note_reported(const OpenFile& file);
   void report_read(const Node& node);  // now, blocking, if there is one
   void stop() { reports_.stop(); }
 
@@ -49,6 +53,7 @@ class ContentCache {
     wire::AccessBody body;
     std::weak_ptr<Node> node;
     bool is_scanned;
+    uint64_t open;  // OpenFile::id()
   };
 
   std::shared_ptr<Content> find_valid(const Node& node) const;

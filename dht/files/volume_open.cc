@@ -1,5 +1,6 @@
 #include <fcntl.h>
 
+#include "brick/wire/file_state.h"
 #include "dht/files/file_call.h"
 #include "dht/files/file_ops.h"
 #include "dht/files/lock_waits.h"
@@ -66,9 +67,14 @@ namespace {
 Result<wire::Reply> ask_to_open(const Namespace& ns, const NodePtr& node, uint32_t flags, const Caller& caller) {
   wire::OpenBody body{};
   body.flags = caller.needs_name ? flags | wire::kOpenIfNamed : flags;
-  const auto make = [&body](const wire::ObjectRef& object) {
+  // Only a brick that knows wire::kIoWasRead is asked for the content of a file that may be written.
+  const bool asks_by_header = (flags & wire::kOpenWithContent) && (flags & O_ACCMODE) != O_RDONLY;
+  if (asks_by_header) body.flags &= ~wire::kOpenWithContent;
+  const auto make = [&](const wire::ObjectRef& object) {
     body.object = object;
-    return wire::Request(wire::Op::kOpen, body);
+    wire::Request request(wire::Op::kOpen, body);
+    if (asks_by_header) request.header().flags |= wire::kRequestFlagFileState;
+    return request;
   };
   wire::Reply refusal;
   auto reply = call_object(ns, node, make, caller, &refusal);
@@ -96,7 +102,8 @@ Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, OpenAhe
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
   if (reply->descriptor) ns.coherence.handed_out(*reply, node->id(), flags);
-  if ((flags & wire::kOpenWithContent) && (is_scanned || !reply->descriptor)) ahead.opened(*node, flags, caller);
+  const bool may_scan = (flags & wire::kOpenWithContent) && (flags & O_ACCMODE) == O_RDONLY;
+  if (may_scan && (is_scanned || !reply->descriptor)) ahead.opened(*node, flags, caller);
   auto file = opens.add(node, *reply, *entry, flags, caller);
   if (has_room && (reply->header.flags & wire::kReplyFlagContent))
     contents.keep(*file, std::move(reply->owned_data), is_scanned);

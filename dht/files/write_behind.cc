@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "brick/base/config/volume_options.h"
+#include "brick/wire/file_state.h"
 #include "dht/files/file_ops.h"
 
 namespace voldfs::dht {
@@ -71,7 +72,7 @@ void WriteBehind::created(const Created& made, uint64_t since) {
 Result<wire::WriteReply> WriteBehind::write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                             uint32_t io_flags, const Caller& caller) {
   constexpr uint32_t kThrough = wire::kIoSync | wire::kIoDataSync | wire::kIoDirect;
-  const bool is_of_mapping = io_flags == 0;  // nobody would repeat that write after an error
+  const bool is_of_mapping = (io_flags & ~wire::kIoWasRead) == 0;  // nobody would repeat that write after an error
   const bool may_fail = file->sync_failed() || file->lock_lost() || file->refused_writes().is_due_to_write();
   if ((io_flags & kThrough) || may_fail || !is_on()) io_flags &= ~wire::kIoGather;
   const BufferPtr buffer = io_flags & wire::kIoGather ? find(file->node()->id()) : nullptr;
@@ -91,10 +92,12 @@ Result<wire::WriteReply> WriteBehind::write(const OpenFilePtr& file, uint64_t of
   });
 }
 
-std::optional<Entry> WriteBehind::set_attributes(const NodePtr& node, const wire::Attr& attr, uint32_t valid) {
+std::optional<Entry> WriteBehind::set_attributes(const NodePtr& node, const wire::Attr& attr, uint32_t valid,
+                                                 uint32_t mode_bits) {
   const BufferPtr buffer = find(node->id());
   // The buffer's link count would bring a removed file back to life.
-  const auto changed = buffer && !node->removed() && is_on() ? buffer->set_attributes(attr, valid) : std::nullopt;
+  const auto changed =
+      buffer && !node->removed() && is_on() ? buffer->set_attributes(attr, valid, mode_bits) : std::nullopt;
   if (!changed) return std::nullopt;
   Entry entry;
   entry.node = node;

@@ -32,8 +32,8 @@ class WriteBehind final : public CacheListener {
   // As write_file(). With wire::kIoGather it may return before the brick has the data.
   Result<wire::WriteReply> write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                  uint32_t io_flags, const Caller& caller);
-  // Empty: the change is not gathered.
-  std::optional<Entry> set_attributes(const NodePtr& node, const wire::Attr& attr, uint32_t valid);
+  // Of the mode, only `mode_bits` are changed. Empty: the change is not gathered.
+  std::optional<Entry> set_attributes(const NodePtr& node, const wire::Attr& attr, uint32_t valid, uint32_t mode_bits);
 
   // As WriteBuffer::flush().
   Result<void> flush(const Node& node, const Caller& caller);

@@ -105,15 +105,17 @@ std::optional<Result<wire::WriteReply>> WriteBuffer::write(uint64_t offset, std:
   return wire::WriteReply{offset, static_cast<uint32_t>(data.size()), 0, attr_};
 }
 
-std::optional<wire::Attr> WriteBuffer::set_attributes(const wire::Attr& attr, uint32_t valid) {
+std::optional<wire::Attr> WriteBuffer::set_attributes(wire::Attr attr, uint32_t valid, uint32_t mode_bits) {
   valid &= ~(wire::kSetCtime | wire::kKillPrivileges);  // the brick sets the one itself, and there are no privileges
   if (!is_new_ || valid == 0 || (valid & ~wire::kSetWithData)) return std::nullopt;
   const MutexLock lock(mutex_);
+  attr.mode = (attr.mode & mode_bits) | (attr_.mode & ~mode_bits);
   const uint32_t modes = attr_.mode | (valid & wire::kSetMode ? attr.mode : 0);
   if (!may_gather() || queue_.size() >= kQueuedBatchesMax || (modes & (S_ISUID | S_ISGID))) return std::nullopt;
   Queued* const open = open_batch();
   if (open == nullptr) return std::nullopt;
-  open->batch.set_attributes(attr, valid);
+  if (valid == wire::kSetMode && attr.mode == attr_.mode) open->batch.repeat_mode(attr.mode);
+  else open->batch.set_attributes(attr, valid);
   copy_attributes(attr, valid, attr_);
   attr_.blocks = (attr_.size + S_BLKSIZE - 1) / S_BLKSIZE;  // a file without blocks would be taken for one hole
   return attr_;

@@ -42,7 +42,8 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
   // These return nothing if the change has to be sent at once. write() blocks while the queue is full.
   std::optional<Result<wire::WriteReply>> write(uint64_t offset, std::span<const std::byte> data, bool appends,
                                                 const Caller& caller);
-  std::optional<wire::Attr> set_attributes(const wire::Attr& attr, uint32_t valid);
+  // Of the mode, only `mode_bits` are changed.
+  std::optional<wire::Attr> set_attributes(wire::Attr attr, uint32_t valid, uint32_t mode_bits);
   void stop_gathering();
 
   // Waits until all that is gathered has been written or lost; the open hears of a loss. An error says that the caller

@@ -20,6 +20,8 @@ class KernelAttributes {
   Result<bool> drop_kept(const dht::NodePtr& node, bool with_acl = false);
   // The same for all directories, and for the files of this subvolume.
   Result<void> drop_all(dht::SubvolumeId brick);
+  // Invalidates the attributes, whether the kernel keeps them or not.
+  Result<void> drop(const dht::NodePtr& node);
   // Call when a thread's own call has changed the node, and the kernel will ask for the new attributes by itself.
   Result<void> outdate_replies(const dht::NodePtr& node, uint32_t thread);
 
@@ -30,9 +32,6 @@ class KernelAttributes {
   void drop_late(const dht::NodePtr& node);
 
  private:
-  // Invalidates the attributes, whether the kernel keeps them or not.
-  Result<void> drop(const dht::NodePtr& node);
-
   const KernelLink link_;
   dht::Grants& grants_;
   dht::NodeTable& nodes_;

@@ -91,7 +91,8 @@ uint32_t flags_to_create(const Mount& mount, int flags) {
 }
 
 uint32_t flags_to_open(const dht::Node& node, int flags) {
-  const bool will_ask = (flags & (O_ACCMODE | O_TRUNC | O_DIRECT)) == O_RDONLY && !inode_of(node).has_data_stamp();
+  const bool reads = (flags & O_ACCMODE) == O_RDONLY || (flags & (O_ACCMODE | O_APPEND)) == O_RDWR;
+  const bool will_ask = reads && !(flags & (O_TRUNC | O_DIRECT)) && !inode_of(node).has_data_stamp();
   return wire::open_flags_from_host(flags) | (will_ask ? wire::kOpenWithContent : 0);
 }
 

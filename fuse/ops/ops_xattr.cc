@@ -36,8 +36,12 @@ Result<void> setxattr(Request& request, fuse_ino_t ino, const char* name, const 
   // libfuse does not pass on whether the kernel wants the setgid bit cleared along with an ACL.
   const auto* const raw = static_cast<const protocol::SetxattrIn*>(request.raw_argument());
   if (raw->setxattr_flags & protocol::kSetxattrAclKillSgid) wire_flags |= wire::kXattrClearSetgid;
-  const auto done = request.volume().setxattr(request.node_to_change(ino), name, std::as_bytes(std::span(value, size)),
-                                              wire_flags, request.caller());
+  const dht::NodePtr node = request.node_to_change(ino);
+  const auto bytes = std::as_bytes(std::span(value, size));
+  // Only an invalidation makes the kernel ignore the old mode in a reply that is on its way to another thread.
+  if (request.volume().gather_acl(node, name, bytes, wire_flags) && request.mount().coherence->attributes.drop(node))
+    return request.reply_ok();
+  const auto done = request.volume().setxattr(node, name, bytes, wire_flags, request.caller());
   if (!done) return done;
   if (StubCopies::is_mark(name)) request.mount().stub_copies.add(request.caller().pid, request.node(ino)->id());
   return request.reply_ok();
