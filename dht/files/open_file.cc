@@ -39,8 +39,8 @@ OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t
       losses_heard_(node->state().durability()->losses_reported()),
       durability_(node->state().durability()) {
   durability_->note_brick(brick, rpc.last_verifier(durability_->brick()));
-  // The reply to each write outdates the cached attributes, and the first read at the brick suspends them. The attributes
-  // in the reply to a change may lack another change by this mount that has a lower sequence number.
+  // The reply to each write outdates the cached attributes, and the first read at the brick suspends them. The
+  // attributes in the reply to a change may lack another change by this mount that has a lower sequence number.
   const bool changes_file = flags & (O_TRUNC | O_CREAT | O_EXCL);
   if (handed_out_ || (flags & wire::kOpenDirect)) node->state().suspend_attr();
   else if (grant.may_be_kept && !changes_file) node->state().note_attr({entry.attr, grant});

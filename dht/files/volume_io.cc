@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "brick/wire/file_state.h"
 #include "dht/files/durable_names.h"
 #include "dht/files/file_call.h"
 #include "dht/files/file_ops.h"
@@ -45,10 +46,13 @@ Result<wire::WriteReply> write_file(Rpc& rpc, const OpenFilePtr& file, uint64_t 
     const auto reply = call_file(
         rpc, file, true,
         [&](const wire::ObjectRef& object, uint32_t open) {
-          return wire::Request(
+          wire::Request request(
               wire::Op::kWrite,
               wire::IoBody{object, open, io_flags, offset + all.size, static_cast<uint32_t>(piece.size()), 0}, {}, {},
               piece);
+          // Synchronous and direct writes come in long runs without a stat, so the brick is spared that work.
+          if (io_flags & wire::kIoGather) request.header().flags |= wire::kRequestFlagFileState;
+          return request;
         },
         file->while_locked(caller));
     const auto written = reply ? reply->body<wire::WriteReply>() : fail(reply.error());

@@ -16,6 +16,7 @@ Result<store::Object> find_changed_object(store::Store& store, uint64_t session,
   };
   if (request.op() == wire::Op::kSetattr) return request.as<wire::SetattrBody>().and_then(find);
   if (request.op() == wire::Op::kWriteBack) return request.as<wire::WriteBackBody>().and_then(find);
+  if (request.op() == wire::Op::kWrite) return request.as<wire::IoBody>().and_then(find);
   return fail(EINVAL);
 }
 
