@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 VOLUME = "vol"
 WRITE_PROTECT = "brick.write-protect"
+REFLINK_COPIES = "brick.reflink-copies"
 DONE = (0, 3)
 # The second wording is that of release 0.4.0, whose voldctl is used while only old servers are healthy.
 FROM_FILES = ("This output is based on the saved cluster state", "this is from its state directory")

@@ -22,7 +22,8 @@ API_PORT = 24107
 MIB = 1 << 20
 FORMATS = {  # the size of a disk in MiB, and the command that formats it
     "ext4": (128, ("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "512", "-m", "0")),
-    "xfs": (320, ("mkfs.xfs", "-q", "-f")),
+    "xfs": (320, ("mkfs.xfs", "-q", "-f", "-m", "reflink=1")),
+    "xfs-without-reflinks": (320, ("mkfs.xfs", "-q", "-f", "-m", "reflink=0")),
     "btrfs": (320, ("mkfs.btrfs", "-q", "-f")),
 }
 NO_LEASES = "tests/libno_leases.so"
@@ -62,6 +63,10 @@ class Disk:
         """Where the test sees the disk."""
         return self.machine.path(self.directory)
 
+    @property
+    def can_clone(self) -> bool:
+        return self.file_system in ("xfs", "btrfs")
+
     def format(self) -> None:
         mib, command = FORMATS[self.file_system]
         os.truncate(self.image, 0)
@@ -95,9 +100,10 @@ class Disk:
         run("cp", "--sparse=always", *(f"/proc/{os.getpid()}/fd/{fd}" for fd in (sealed, self.image)))
         os.close(sealed)
 
-    def replace(self) -> None:
+    def replace(self, file_system: str) -> None:
         """Puts an empty disk in its place."""
         self.unmount()
+        self.file_system = file_system
         os.close(self.image)
         self.image = os.memfd_create("disk", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC)
         self.format()

@@ -13,6 +13,7 @@ from harness.checks import Failed, expect
 
 PROBES = "/probes"  # The probes keep changing this directory, so it is no part of the model.
 ARCHIVE = "/archive"  # This one never changes, and is too large to be read with the tree.
+LARGE_BYTES = 512 << 10
 READERS = 12  # A distant client needs several round trips for each file.
 
 Timer = Callable[[str], AbstractContextManager]
@@ -69,6 +70,9 @@ class Tree:
 
     def files(self) -> list[str]:
         return sorted(path for path in self.names if self[path].is_file)
+
+    def large_files(self) -> list[str]:
+        return [path for path in self.files() if len(self[path].data) > LARGE_BYTES]
 
     def add(self, path: str, number: int, inode: Inode) -> None:
         self.names[path], self.inodes[number] = number, inode

@@ -14,6 +14,11 @@ AIMED_SHARE = 0.35  # of the choices begin with a pair, and bring about its cond
 SNAPSHOT_SHARE = 0.25  # Most sites have snapshots most of the time.
 NEW_PAIR_WEIGHT = 1.5
 PREPARATIONS_MAX = 5
+# A site with images begins with these rows, so that its faults meet shared blocks.
+OPENING = ("share-with-copy", "allow-reflinks", "share-with-snapshot", "share-with-copy")
+# It then takes this share of its rows from those that put shared blocks at risk.
+RISK_SHARE = 0.25
+RISKS = ("blackout-amid-images", "power-cut", "unshare-on-full-disk", "new-disk", "restore-volume")
 
 
 def pairs_of(row: Row, conditions) -> set[Pair]:
@@ -37,6 +42,8 @@ class Planner:
 
     def actions(self) -> Iterator[Action]:
         """The caller runs each action, and updates the site's conditions and `reached`, before it takes the next."""
+        for name in OPENING if self.site.shape.images else ():
+            yield Action(name, self.chance.randrange(10 ** 6))
         while True:
             overdue = [name for name in sorted(self.ages)
                        if 0 < CONDITIONS[name].span < self.ages[name] * self.chance.uniform(0.6, 1.4)]
@@ -46,6 +53,9 @@ class Planner:
                 rows = self.way_to(ROWS[self.chance.choice(CONDITIONS[name].cures)])
             elif "snapshots" not in self.site.conditions and self.chance.random() < SNAPSHOT_SHARE:
                 rows = iter([ROWS["snapshot-create"]])
+            elif self.site.shape.images and self.chance.random() < RISK_SHARE:
+                rows = (ROWS[name] for name in (self.chance.choice(RISKS), "copy-and-change-images")
+                        if ROWS[name].is_possible(self.site))
             elif self.chance.random() < AIMED_SHARE and (pair := self.pair_to_aim_at()):
                 rows = self.way_to(ROWS[pair[0]], pair[1])
             else:

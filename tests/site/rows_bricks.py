@@ -173,7 +173,7 @@ def renew(site: Site, chance: random.Random, disk: Disk) -> None:
     if not volume(site, chance, "reset-brick", disk.brick, "start", may_be_refused=True):
         return  # For a few seconds after a fault, the other replicas may still doubt their links.
     site.cluster.await_state("the replica stops", lambda: disk.brick_pid() is None)
-    disk.replace()
+    site.replace_disk(disk)
     site.may_be_refused = False
     volume(site, chance, "reset-brick", disk.brick, disk.brick, "commit", wait_until=has_begun_to_heal(site))
 
@@ -229,7 +229,7 @@ def lose_two_disks(site: Site, chance: random.Random) -> None:
         site.kill_bricks(lost)
         for disk in lost:
             disk.unprotect()
-            disk.replace()
+            site.replace_disk(disk)
             disk.machine.start_management()
         site.cluster.await_management(site.servers)
         site.cluster.await_state("the set is down", lambda: any(each["state"] == "down" for each in site.cluster.sets))

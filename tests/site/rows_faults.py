@@ -109,19 +109,24 @@ def power_cut(site: Site, chance: random.Random) -> None:
     strike(site, chance, *power_fault(site, [pick(site, chance, site.servers)]), lasts=True)
 
 
+def black_out(site: Site, chance: random.Random, fault: Fault, cut: Callable[[], None]) -> None:
+    """Runs a power cut that may lose what was not synced, and waits until the volume is complete again."""
+    site.may_lose_writes = True
+    strike(site, chance, fault, cut, lasts=False)
+    site.allow_wait(ALL_LOST_POWER_S)
+    site.cluster.await_scrubs()
+    with site.probes_paused():
+        site.may_lose_writes = False
+        site.clear_write_errors()
+
+
 @row(0.7, unless=FAULTS, beside_work=False)
 def blackout(site: Site, chance: random.Random) -> None:
     """Some servers, or all, lose their power. The tree was synced, and the probes are at work."""
     servers = chance.choice((site.servers, chance.sample(site.servers, chance.randint(1, 2))))
     site.release(site.machines)
     site.do(site.admin, chance, lambda work: work.sync())
-    site.may_lose_writes = True
-    strike(site, chance, *power_fault(site, servers), lasts=False)
-    site.allow_wait(ALL_LOST_POWER_S)
-    site.cluster.await_scrubs()
-    with site.probes_paused():
-        site.may_lose_writes = False
-        site.clear_write_errors()
+    black_out(site, chance, *power_fault(site, servers))
     check_tree(site, site.admin)
 
 
@@ -210,14 +215,17 @@ def disks_to_fill(site: Site, chance: random.Random) -> list:
     return chance.choice((disks, disks, disks[:1], disks[-1:]))
 
 
-@row(1, unless=["old", "slow-disk"])
-def fill_space(site: Site, chance: random.Random) -> None:
+def leave_space(site: Site, chance: random.Random, choices_mib: tuple[int, ...]) -> None:
     """A btrfs without any room can refuse even to overwrite a block, as the manual says."""
-    choices = (6 * MIB, 12 * MIB) if site.fault or site.shape.fs == "btrfs" else (0, MIB, 2 * MIB, 6 * MIB)
-    bytes_left = chance.choice(choices)
+    bytes_left = MIB * chance.choice((6, 12) if site.fault or site.shape.fs == "btrfs" else choices_mib)
     for disk in disks_to_fill(site, chance):
         site.note(f"leaving {bytes_left} bytes on {disk.brick}")
         disk.fill_space(bytes_left)
+
+
+@row(1, unless=["old", "slow-disk"])
+def fill_space(site: Site, chance: random.Random) -> None:
+    leave_space(site, chance, (0, 1, 2, 6))
 
 
 @row(1, unless=["old", "slow-disk"], when=lambda site: site.shape.fs == "ext4")

@@ -10,6 +10,7 @@ SERVERS = 4
 ARCHIVE_FILES = 1500  # A brick keeps 1024 inodes in reserve, and moving the archive is to need more than those.
 ARCHIVE_SHARE = 0.7
 USES_SHARE = 0.6
+FILE_SYSTEMS = {"ext4": 4, "xfs": 1, "btrfs": 1, "mixed": 1}  # with their weights
 CLIENT_LINKS = ("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")
 
 
@@ -18,28 +19,44 @@ class Shape:
     seed: int
     kind: str  # plain, replica or arbiter
     sets: int  # plain bricks or replica sets at the beginning
-    fs: str
+    fs: str  # one of FILE_SYSTEMS
     servers: str  # each server's link
     client: str
     old: int  # So many servers begin with the previous release.
     tuned: int = 0  # With 1, TCP has large buffers from the start, as many administrators arrange.
     archive: int = 0  # The volume has so many further files, which nobody changes, and begins with few free inodes.
     uses: int = 0  # With 1, the machines and the volume have all settings that the pages in docs/uses ask for.
+    images: int = 0  # With 1, users copy and change images all the time, so that the bricks have shared blocks.
 
     @staticmethod
-    def draw(seed: int, has_old_build: bool) -> "Shape":
+    def draw(seed: int, has_old_build: bool, fs: str | None = None) -> "Shape":
+        """`fs` takes the place of the file system that the seed chooses."""
         chance = random.Random(f"shape {seed}")
         kind = chance.choices(("replica", "plain", "arbiter"), (5, 3, 1))[0]
         shape = Shape(seed, kind, chance.choice((1, 1, 2)) + (kind == "plain"),
-                      chance.choices(("ext4", "xfs", "btrfs"), (4, 1, 1))[0],
+                      chance.choices(list(FILE_SYSTEMS), list(FILE_SYSTEMS.values()))[0],
                       chance.choices(("1000mbit", "100mbit", "100mbit,2ms"), (4, 4, 1))[0],
                       chance.choice(CLIENT_LINKS),
                       chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build, chance.choice((0, 1, 1)))
+        shape = replace(shape, fs=fs or shape.fs, images=int((fs or shape.fs) != "ext4"))
         if shape.old:
             return replace(shape, tuned=1)  # Release 0.4.0 stalls when a reply fills a socket's buffer.
         can_have_archive = (shape.fs, shape.sets) == ("ext4", 1) and "ms" not in shape.servers
         has_archive = can_have_archive and chance.random() < ARCHIVE_SHARE
         return replace(shape, archive=ARCHIVE_FILES * has_archive, uses=int(chance.random() < USES_SHARE))
+
+    def file_system_of(self, server: int) -> str:
+        """Servers count from 0. The replicas of a set must have one type of file system, so a mixed site has only xfs.
+        One of its first three servers cannot clone."""
+        if self.fs != "mixed":
+            return self.fs
+        return "xfs-without-reflinks" if server == self.seed % 3 else "xfs"
+
+    def file_system_after(self, can_clone: bool) -> str:
+        """In a mixed site, a disk that can clone is replaced by one that cannot, and the other way round."""
+        if self.fs != "mixed":
+            return self.fs
+        return "xfs-without-reflinks" if can_clone else "xfs"
 
     def __str__(self) -> str:
         return " ".join(["site", *(f"{key}={value}" for key, value in asdict(self).items())])

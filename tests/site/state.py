@@ -69,6 +69,7 @@ class Site:
         self.locked: set[int] = set()  # the inodes of held files
         self.restored: set[int] = set()  # the inodes that restores have brought back
         self.mistaken: set[str] = set()  # the bricks that somebody has changed by hand
+        self.proofs: set[str] = set()  # the cases of check 8 that have held
         self.has_management, self.has_rotated, self.dead_mount_until = True, False, 0.0
         self.conditions: set[str] = set()
         self.may_be_refused = False  # The row that runs may be refused.
@@ -141,7 +142,11 @@ class Site:
     # Machines and mounts
 
     def new_disk(self, server: Machine) -> Disk:
-        return Disk(server, self.shape.fs, INODES + 3 * self.shape.archive, can_be_slow=server is self.slow_server)
+        return Disk(server, self.shape.file_system_of(self.servers.index(server)), INODES + 3 * self.shape.archive,
+                    can_be_slow=server is self.slow_server)
+
+    def replace_disk(self, disk: Disk) -> None:
+        disk.replace(self.shape.file_system_after(disk.can_clone))
 
     def root(self, machine: Machine) -> Path:
         return machine.path(MOUNT_POINT)

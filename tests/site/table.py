@@ -4,6 +4,8 @@ import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from cluster import REFLINK_COPIES
+from extents import blocks, file_size, on_brick
 from state import Site
 
 AT_LIMIT_BYTES, AT_LIMIT_OBJECTS = 256 << 10, 5
@@ -37,6 +39,14 @@ def is_at_limit(quota: dict) -> bool:
                for kind, least in (("bytes", AT_LIMIT_BYTES), ("objects", AT_LIMIT_OBJECTS)))
 
 
+def has_shared_blocks(site: Site) -> bool:
+    """Whether a large file shares blocks with another file or with a snapshot, on a disk that no fault affects."""
+    disks = [disk for disk in site.cluster.disks()
+             if disk.can_clone and site.is_sound(disk.machine) and not (site.fault and disk.can_be_slow)]
+    paths = [on_brick(disk, path) for path in site.tree.large_files() for disk in disks]
+    return any(file_size(path) and blocks(path, only_shared=True) for path in paths)
+
+
 FAULTS = frozenset({"server-down", "bad-link", "slow-disk"})
 TASKS = frozenset({"rebalance", "leaving"})
 OUTAGES = FAULTS | {"heal", "no-management"}  # Any command may be refused in these.
@@ -52,6 +62,8 @@ CONDITIONS = {
     "quota": Condition(lambda site: any(map(is_at_limit, site.cluster.quotas)), ("quota-tighten",), ("quota-lift",), 12,
                        hindered_by=frozenset({"no-management"})),
     "snapshots": Condition(lambda site: bool(site.snapshots), ("snapshot-create",), ("snapshot-delete-all",)),
+    "shared": Condition(has_shared_blocks, ("share-with-snapshot",),
+                        is_attainable=lambda site: all(disk.can_clone for disk in site.cluster.disks())),
     # A server cannot go back to the previous release, so only the site's shape causes this one.
     "old": Condition(lambda site: any(server.build is not site.build for server in site.servers), (),
                      ("update-server",), 45, frozenset({"full"})),
@@ -68,6 +80,8 @@ CONDITIONS = {
                            is_paired=False),
     "unprotected": Condition(lambda site: not site.cluster.wants_protection, ("unprotect-bricks",),
                              ("protect-bricks",), 20, hindered_by=OUTAGES, is_paired=False),
+    "reflink-copies": Condition(lambda site: site.cluster.options.get(REFLINK_COPIES) == "on", ("allow-reflinks",),
+                                hindered_by=OUTAGES, is_paired=False),
     "replicas": Condition(lambda site: site.cluster.is_replicated, (), is_paired=False),
 }
 

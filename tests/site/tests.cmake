@@ -8,3 +8,14 @@ foreach(list ${lists})
   add_test(NAME site.${name} COMMAND ${CMAKE_CURRENT_LIST_DIR}/run ${CMAKE_BINARY_DIR} --replay=${list})
   set_tests_properties(site.${name} PROPERTIES LABELS mount.managed.fault TIMEOUT 1260 COST 30)
 endforeach()
+
+# Shared blocks: a seed and each list of reflinks/ on xfs, on btrfs, and with a server that cannot clone.
+foreach(fs xfs btrfs mixed)
+  set(run ${CMAKE_CURRENT_LIST_DIR}/run ${CMAKE_BINARY_DIR} --fs=${fs})
+  set(name site.reflinks.${fs})
+  add_test(NAME ${name}.seed COMMAND ${run})
+  add_test(NAME ${name}.replicas COMMAND ${run} --replay=${CMAKE_CURRENT_LIST_DIR}/reflinks/replicas)
+  add_test(NAME ${name}.plain COMMAND ${run} --replay=${CMAKE_CURRENT_LIST_DIR}/reflinks/plain)
+  set_tests_properties(${name}.seed ${name}.replicas ${name}.plain
+                       PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1260 COST 300)
+endforeach()

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import rows_bricks
 import rows_clients  # noqa: F401
+import rows_clones
 import rows_faults
 import rows_mistakes  # noqa: F401
 import rows_mounts  # noqa: F401
@@ -19,6 +20,7 @@ from cluster import VOLUME
 from findings import Findings
 from harness.builds import Build
 from harness.checks import Failed, eventually, expect
+from images import IMAGE_STEPS
 from planner import Pair, Planner, pairs_of
 from shapes import Action, Shape, save_list
 from state import Site
@@ -116,9 +118,10 @@ class Trial:
         site = self.site
 
         def keep_working(work: Work) -> None:
+            has_images = site.shape.images and work.machine is not site.client
             try:
                 for _ in range(STEPS_BESIDE_MAX):
-                    work.repeat(ALL_STEPS, 1)
+                    work.repeat(ALL_STEPS + IMAGE_STEPS if has_images else ALL_STEPS, 1)
                     if site.user_stops.wait(STEP_PAUSE_S):
                         return
             except Exception as error:
@@ -156,6 +159,7 @@ class Trial:
         follow_advice(site, chance)
         self.look()
         self.tell("the last checks")
+        rows_clones.expect_sharing_proven(site, chance)
         for machine in site.machines:
             check_tree(site, machine)
         check_quotas(site)

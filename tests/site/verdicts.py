@@ -106,7 +106,7 @@ def check_quotas(site: Site) -> None:
             shared = {number for name, number in site.tree.names.items() if name not in inside}
             expect_between(f"check 5: the quota of {path}", (quota["bytes"]["used"], quota["objects"]["used"]),
                            [each for each in found if each.st_ino not in shared], found,
-                           MIB if site.shape.fs == "xfs" else SLACK)  # xfs allocates blocks ahead of a write.
+                           MIB if site.shape.fs in ("xfs", "mixed") else SLACK)  # xfs allocates ahead of a write.
 
     if site.cluster.has_quotas:
         with site.probes_paused():

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from harness.checks import Failed, expect
 from machines import MIB, Machine
-from model import Inode, expect_torn_write, is_below, parent_of, read_inode
+from model import LARGE_BYTES, Inode, expect_torn_write, is_below, parent_of, read_inode
 
 if TYPE_CHECKING:
     from state import Site
@@ -203,7 +203,7 @@ class Work:
 
     def large_file(self) -> str | None:
         """Returns a new file while there are few large ones."""
-        large = [path for path in self.tree.files() if len(self.tree[path].data) > MIB // 2]
+        large = self.tree.large_files()
         return self.create() if len(large) < self.chance.randint(1, IMAGES_MAX) else self.some(large)
 
     def change_image(self) -> None:
@@ -215,6 +215,10 @@ class Work:
         offset, size = self.chance.randrange(len(data) // 4096 + 1) * 4096, self.chance.choice((4096, 65536, 300_000))
         if self.chance.random() < 0.75:
             return self.write(path, offset, size)
+        self.punch(path, offset, size)
+
+    def punch(self, path: str, offset: int, size: int) -> None:
+        data = self.tree[path].data
 
         def punch(file: int) -> None:
             if libc.fallocate(file, PUNCH_HOLE_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size)) != 0:
@@ -224,10 +228,12 @@ class Work:
                          punch)
 
     def copy(self, source: str, inode: Inode) -> None:
-        """Runs cp(1), which tries a clone, holes and copy_file_range(2). `source` is a path on the mount."""
-        if len(inode.data) > MIB // 2 or not (target := self.create()):
-            return
+        if len(inode.data) <= LARGE_BYTES and (target := self.create()):
+            self.copy_over(source, inode, target)
 
+    def copy_over(self, source: str, inode: Inode, target: str) -> None:
+        """Runs cp(1), which tries a clone, holes and copy_file_range(2). `source` is a path on the mount, and `target`
+        is empty."""
         def run_cp(_file: int) -> None:
             done = subprocess.run(["cp", self.at(source), self.at(target)], capture_output=True, text=True,
                                   check=False, env=os.environ | {"LC_ALL": "C"})
@@ -246,6 +252,10 @@ class Work:
         with self.call(f"reading {path}"):
             expect(f"check 1: {path} on {self.machine}", read_inode(self.at(path)),
                    (self.tree.names[path], self.tree[path]))
+
+    def sync_file(self, path: str) -> None:
+        with self.site.watch.timed(self.machine, f"syncing {path}"), open(self.at(path), "rb", buffering=0) as file:
+            os.fsync(file.fileno())
 
     def sync(self) -> None:
         """Afterwards no power cut may change the tree. Each file is synced through the mount that has written it, which

@@ -45,7 +45,7 @@ class Tests:
 # The minutes are about what each check takes on 2 cores, with what it is the first to build.
 PLAN: tuple[Command | Tests, ...] = (
     Command(105, "the linters", "tools/lint --batched"),
-    Tests(230, Suite("release", RELEASE), "full"),
+    Tests(255, Suite("release", RELEASE), "full"),
     Command(17, "the tests without privileges", "setpriv --bounding-set=-sys_admin,-dac_read_search tools/test"),
     Command(68, "the updates from all releases", "tools/upgrade-check"),
     Tests(52, Suite("asan", BUILDS / "asan"), "full-asan"),
