@@ -109,7 +109,8 @@ def expect_on_each(site: Site, what: str, disks: list[Disk], count, wanted: int,
 
 @row(1.5, unless=UNSETTLED | {"no-management"}, beside_work=False)
 def share_with_copy(site: Site, chance: random.Random) -> None:
-    """cp(1) shares all whole blocks on every replica if the option is on, and otherwise none."""
+    """cp(1) shares all whole blocks on every replica if the option is on, and otherwise none. A plain brick leaves
+    the copy to the kernel, which always shares them."""
     def copy(work: Work) -> tuple[str, str] | None:
         if not ((source := new_image(work, 2)) and (held := holders(site, source))
                 and (target := create_beside(work, held[1][0]))):
@@ -130,7 +131,7 @@ def share_with_copy(site: Site, chance: random.Random) -> None:
         return sum(number < whole for number, _ in source.items() & target.items())
 
     what = f"the blocks that {paths[1]} shares with {paths[0]}"
-    if "reflink-copies" not in site.conditions:
+    if site.cluster.is_replicated and "reflink-copies" not in site.conditions:
         expect_on_each(site, f"{what} without {REFLINK_COPIES}", held[1], common, 0, COPY_IS_APART)
     elif (shares := must_share(site, held[0])) is not None:
         expect_on_each(site, what, held[1], common, whole * shares, COPY_SHARES if shares else None)
@@ -258,6 +259,8 @@ def expect_sharing_proven(site: Site, chance: random.Random) -> None:
         return
     steps = {COPY_IS_APART: (forbid_reflinks, share_with_copy), COPY_SHARES: (allow_reflinks, share_with_copy),
              SNAPSHOT_SHARES: (share_with_snapshot,)}
+    if not site.cluster.is_replicated:
+        del steps[COPY_IS_APART]
     for act in [act for proof, acts in steps.items() if proof not in site.proofs for act in acts]:
         act(site, chance)
         site.cluster.look()
