@@ -1,18 +1,37 @@
+#include <signal.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <vector>
 
 #include "dht/files/lock_waits.h"
 
 // Locks that go with an open file, or with the process that has it.
 namespace voldfs::dht {
+namespace {
+
+// Returns whether a lock that has outlived a close(2) by `thread` may belong to the open, and not to a process. The
+// kernel does not say which record locks are open file description locks. But only those outlive a close by the process
+// that has taken them, and until that close the open cannot end. A pid of 0 is unknown.
+bool may_belong_to_open(const wire::LockBody& lock, uint32_t thread) {
+  if (lock.kind != wire::LockKind::kPosix || lock.pid == 0 || thread == 0) return true;
+  const auto taker = static_cast<pid_t>(lock.pid);
+  const bool is_of_other_process = ::tgkill(taker, static_cast<pid_t>(thread), 0) != 0 && errno == ESRCH;
+  return !is_of_other_process || (::kill(taker, 0) != 0 && errno == ESRCH);  // The signal 0 only tests for existence.
+}
+
+}  // namespace
 
 void LockWaits::drop(OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller) {
   const wire::LockBody lock = body(file, {kind, wire::LockType::kUnlock, owner, 0, INT64_MAX, caller.pid});
   {
     std::lock_guard guard(mutex_);
     const bool had_locks = held_.drop(lock);
-    // These go when the kernel releases the open, if this was its last descriptor.
-    if (!held_.taken_via(file.node()->id(), &file).empty()) file.node()->state().note_close();
+    // The open's own locks go when the kernel releases it, if this was its last descriptor.
+    const std::vector<wire::LockBody> left = held_.taken_via(file.node()->id(), &file);
+    if (std::ranges::any_of(left, [&](const auto& each) { return may_belong_to_open(each, caller.pid); }))
+      lock_owners_.insert(&file);
+    if (!left.empty() && lock_owners_.contains(&file)) file.node()->state().note_close();
     if (!had_locks) return;  // the usual close: nothing was locked, nobody is asked
   }
   const auto told = call(file, wire::Op::kLockDrop, lock, caller);
@@ -42,6 +61,7 @@ void LockWaits::drop_open(OpenFile& file, const Caller& caller) {
   std::vector<wire::LockBody> left;
   {
     std::lock_guard guard(mutex_);
+    lock_owners_.erase(&file);
     if (held_.size() == 0) return;
     left = as_brick_has_them(held_.taken_via(file.node()->id(), &file));
     for (wire::LockBody& lock : left) {

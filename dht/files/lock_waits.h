@@ -9,6 +9,7 @@
 #include <memory>
 #include <mutex>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "brick/base/task_pool.h"
 #include "dht/files/held_locks.h"
@@ -106,6 +107,7 @@ class LockWaits {
   std::mutex mutex_;
   std::unordered_map<uint64_t, Wait> waits_;         // guarded by mutex_
   HeldLocks held_;                                   // guarded by mutex_
+  std::unordered_set<const OpenFile*> lock_owners_;  // guarded by mutex_; opens that may own locks themselves
   std::unordered_map<uint16_t, uint64_t> reclaims_;  // guarded by mutex_; by brick: calls of reclaim()
   std::map<uint16_t, std::deque<Untold>> untold_;    // guarded by mutex_; by brick, which was away; no deque is empty
   uint64_t next_ticket_ = 1;                         // guarded by mutex_

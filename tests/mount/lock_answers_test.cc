@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <random>
 #include <string>
 #include <tuple>
@@ -32,6 +33,20 @@ unique_fd open_for_locks(const std::string& path) {
 
 class LockAnswers : public testing::Test {
  protected:
+  uint64_t lock_requests() const {
+    uint64_t sum = 0;
+    for (size_t brick = 0; brick < 2; ++brick)
+      sum += volume_.brick_status(brick).value("/operations/lock/count"_json_pointer, uint64_t{0});
+    return sum;
+  }
+  // Returns how many requests it takes to refuse a write lock right after a child has exited with this process's opens.
+  uint64_t requests_of_refusal(int fd) {
+    const uint64_t before = lock_requests();
+    EXPECT_EQ(Child([] { return 0; }).wait(60'000), 0);
+    EXPECT_EQ(lock_errno(fd, F_OFD_SETLK, whole(F_WRLCK)), EAGAIN);
+    return lock_requests() - before;
+  }
+
   MountedVolume volume_;
   const std::string mount_ = volume_.mount(kTcp);
 };
@@ -107,6 +122,26 @@ TEST_F(LockAnswers, LockOfAnOpenFileDescription_OutlivesOneOfTwoDescriptors) {
   struct flock probe = whole(F_RDLCK);
   ASSERT_EQ(::fcntl(other.get(), F_OFD_GETLK, &probe), 0);
   EXPECT_EQ(probe.l_type, F_WRLCK);
+}
+
+TEST_F(LockAnswers, LockOfAProcess_AfterItsChildHasExited_IsRefusedWithOneRequest) {
+  const unique_fd holder = open_for_locks(mount_ + "/f"), other = open_for_locks(mount_ + "/f");
+  ASSERT_EQ(lock_errno(holder.get(), F_SETLK, whole(F_WRLCK)), 0);
+  EXPECT_EQ(requests_of_refusal(other.get()), 1U);
+}
+
+// The mount cannot know that the child's close is not the last one. It asks again only shortly after a close, and a
+// busy machine may miss that time.
+TEST_F(LockAnswers, LockOfAnOpenFileDescription_ThatItsTakerHasClosed_IsAwaitedAfterAnyClose) {
+  unique_fd taken = open_for_locks(mount_ + "/f");
+  const unique_fd copy(::dup(taken.get())), other = open_for_locks(mount_ + "/f");
+  ASSERT_EQ(lock_errno(taken.get(), F_OFD_SETLK, whole(F_WRLCK)), 0);
+  taken.reset();
+  ASSERT_TRUE(wait_until(60'000, [&] {  // This process's own close has been forgotten.
+    const uint64_t before = lock_requests();
+    return lock_errno(other.get(), F_OFD_SETLK, whole(F_WRLCK)) == EAGAIN && lock_requests() == before + 1;
+  }));
+  EXPECT_TRUE(wait_until(60'000, [&] { return requests_of_refusal(other.get()) > 1; }));
 }
 
 TEST_F(LockAnswers, Getlk_AmongRandomLocksOfSeveralOwners_NamesWhatExt4Names) {
