@@ -102,7 +102,7 @@ PendingCall::State::State(BrickClient::Impl& brick_in, wire::Request request_in,
   wire::RequestHeader& header = request.header();
   header.uid = caller.uid;
   header.gid = caller.gid;
-  header.pid = caller.pid;
+  if (caller.pid != 0) header.pid = caller.pid;  // A batch of writes has no caller, and names its writer itself.
   header.umask = caller.umask;
   const wire::OpInfo* info = wire::op_info(static_cast<wire::Op>(header.op));
   once = info != nullptr && info->once() && !is_write_in_place(request);

@@ -99,6 +99,8 @@ std::optional<Result<wire::WriteReply>> WriteBuffer::write(uint64_t offset, std:
   }
   open->batch.add(offset, data, appends);
   open->thread = caller.pid;
+  if (!std::exchange(has_writes_, true)) sole_writer_ = caller.pid;
+  else if (sole_writer_ != caller.pid) sole_writer_ = 0;
   attr_.size = std::max(attr_.size, offset + data.size());
   if (open->batch.is_full()) seal();
   send_in_background();
@@ -159,6 +161,8 @@ Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up, 
   const auto make = [&](const wire::ObjectRef& object, uint32_t open) {
     wire::Request request = batch.request(object, open);
     request.header().flags |= hints;
+    // It is not writer.pid, because the caches assume that a caller is still in its system call.
+    request.header().pid = sole_writer_;
     return request;
   };
   const std::vector<OwnWrites::Range> ranges = batch.ranges();

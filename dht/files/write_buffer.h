@@ -96,10 +96,14 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
   const bool is_new_;
   std::atomic<bool> is_lost_ = false;  // nothing is sent any more
   std::atomic<int> refusal_ = 0;       // ENOSPC or EDQUOT, once a write is lost by that
+  // The application's thread that has made all the writes, or 0 if there are none or several have made them. Batches
+  // name it, so that a primary can tell a thread that writes large files from the pool of a file server.
+  std::atomic<uint32_t> sole_writer_ = 0;
 
   mutable Mutex<LockLevel::kUnordered> mutex_;
   ConditionVariable progress_;
   bool gathers_ GUARDED_BY(mutex_) = true;
+  bool has_writes_ GUARDED_BY(mutex_) = false;
   int64_t confirmed_ms_ GUARDED_BY(mutex_);  // when the brick last said that it has room
   wire::Attr attr_ GUARDED_BY(mutex_);       // as they will be
   Queue queue_ GUARDED_BY(mutex_);           // oldest first; only the last one can be open

@@ -365,7 +365,7 @@ Result<Entry> lookup(const Namespace& ns, const NodePtr& dir, std::string_view n
   if (!found && ns.look_ahead.fetch_part(dir, name, caller)) found = from_memory(ns, dir, name, missing);
   if (!found) {
     found = lookup_at_bricks(ns, dir, name, caller, missing);
-    ns.look_ahead.asked(dir, *found);
+    ns.look_ahead.asked(dir, *found, caller.pid);
   }
   if (!*found && missing && missing->brick != ns.topology.hashed(dir, name)) *missing = {};
   return std::move(*found);

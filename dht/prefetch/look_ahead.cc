@@ -116,7 +116,7 @@ std::optional<uint64_t> LookAhead::entries_expected(const NodePtr& dir) const {
   return size / kEntryBytes;
 }
 
-void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
+void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found, uint32_t thread) {
   if (found ? found->node->is_directory() : found.error().code != ENOENT) return;
   if (found) walks_.note_file(dir->id());
   const uint32_t lookups = ++dir->directory().prefetch.lookups_asked >> 2 * dir->directory().prefetch.fetches_unused;
@@ -126,8 +126,8 @@ void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
   if (dir->directory().prefetch.fetched_ahead.exchange(true)) return;
   if (dir->directory().prefetch.fetches_unused < kBackOffsMax) ++dir->directory().prefetch.fetches_unused;
   ++fetches_;
-  in_background([this, dir] {
-    fetch(dir);
+  in_background([this, dir, thread] {
+    fetch(dir, thread);
     --fetches_;
     dir->directory().prefetch.lookups_asked = 0;
     dir->directory().prefetch.fetched_ahead = false;
@@ -136,12 +136,13 @@ void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
 
 // Home first: what its first page grants, it recalls before the set grows. So the set that it tells after that is the
 // set.
-void LookAhead::fetch(const NodePtr& dir) {
+void LookAhead::fetch(const NodePtr& dir, uint32_t thread) {
   std::vector<Grant> grants;
   dir->directory().names.use([](KnownNames& names) { names.begin(); });  // without those that were removed
   const uint16_t home = dir->record().home;
   Caller nobody;
   nobody.only_if_up = true;
+  nobody.pid = thread;  // Otherwise a primary would throttle large writes for this thread's own prefetch.
   if (!fetch_brick(dir, home, grants, nobody) || !directories_.home_record(dir, nobody)) return;
   const std::vector<uint16_t> set = set_of(dir);
   if (set.front() != home) return;

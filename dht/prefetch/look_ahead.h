@@ -63,8 +63,8 @@ class LookAhead final : public CacheListener {
             const OwnChangeWatch& own_changes);
   // Fetches the part of the name's brick, blocking, if that is worth it and the brick is not down. False: it has not.
   bool fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller);
-  // Call when a lookup has cost a request.
-  void asked(const NodePtr& dir, const Result<Entry>& found);
+  // Call when a lookup has cost a request. A fetch that this starts is made in the name of the lookup's `thread`.
+  void asked(const NodePtr& dir, const Result<Entry>& found, uint32_t thread);
   // Call when what the name leads to has got a node.
   void forget(const NodePtr& dir, std::string_view name);
   Result<void> changed(const Change& change) override;
@@ -104,7 +104,7 @@ class LookAhead final : public CacheListener {
   bool is_current(const NodePtr& dir, std::string_view name, const Told& told) const;
   bool is_worth_fetching(const NodePtr& dir, uint16_t ordinal);  // true once
   std::optional<uint64_t> entries_expected(const NodePtr& dir) const;
-  void fetch(const NodePtr& dir);
+  void fetch(const NodePtr& dir, uint32_t thread);
   struct Page {
     uint64_t position = 0;  // where the next one begins
     bool last = false;

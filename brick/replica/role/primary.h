@@ -98,7 +98,8 @@ class Primary final : public server::ReplicaSet {
   bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<StreamPosition> position_to_read(const InodeKey& inode) override;
-  void note_small_request() override { term_.commits.gate().note_small_request(); }
+  void note_small_request(const Thread& thread) override { term_.commits.gate().note_small_request(thread); }
+  void note_large_batch(const Thread& thread) override { term_.commits.gate().note_large_batch(thread); }
   size_t await_turn(const Write& write, size_t bytes) override { return term_.commits.gate().await_turn(write, bytes); }
   std::optional<Room> least_room() const override;
   void check_disk(bool is_corrupt, std::string_view name) override;

@@ -58,6 +58,13 @@ inline constexpr uint64_t kRecentStretchBytes = uint64_t{16} << 20;
 // The StreamGate throttles large writes for this long after a small request has had to wait behind them.
 inline constexpr int64_t kGateHoldUs = 1'000'000;
 
+// After each of its large batches, a thread may make this many small requests without making the gate throttle. That is
+// enough to finish one file and to begin the next.
+inline constexpr uint32_t kGateFreeRequests = 16;
+
+// The gate remembers this many threads, and forgets the one that has been silent for the longest time.
+inline constexpr size_t kGateThreadsMax = 128;
+
 // The gate accepts this much queueing delay on top of the path's own delay, or half of that delay if this is more.
 inline constexpr int64_t kGateQueueUs = 1'500;
 

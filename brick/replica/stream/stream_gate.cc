@@ -6,9 +6,33 @@
 
 namespace voldfs::replica {
 
-void StreamGate::note_small_request() {
+void StreamGate::note_small_request(const Thread& thread) {
   const MutexLock lock(mutex_);
-  if (unconfirmed_bytes_ > kGateWindowMin || !waiters_.empty()) limits_until_us_ = now_us_() + kGateHoldUs;
+  KnownThread& known = remember(thread);
+  if (known.free_requests != 0) --known.free_requests;
+  else if (unconfirmed_bytes_ > kGateWindowMin || !waiters_.empty())
+    limits_until_us_ = known.limits_until_us = known.seen_us + kGateHoldUs;
+}
+
+void StreamGate::note_large_batch(const Thread& thread) {
+  if (thread.pid == 0) return;
+  const MutexLock lock(mutex_);
+  KnownThread& known = remember(thread);
+  known.free_requests = kGateFreeRequests;
+  if (std::exchange(known.limits_until_us, 0) == 0) return;
+  limits_until_us_ = std::ranges::max(threads_, {}, &KnownThread::limits_until_us).limits_until_us;
+  wake_first();
+}
+
+StreamGate::KnownThread& StreamGate::remember(const Thread& thread) {
+  auto known = std::ranges::find(threads_, thread, &KnownThread::thread);
+  if (known == threads_.end()) {
+    known = threads_.size() < kGateThreadsMax ? threads_.emplace(threads_.end())
+                                              : std::ranges::min_element(threads_, {}, &KnownThread::seen_us);
+    *known = {.thread = thread};
+  }
+  known->seen_us = now_us_();
+  return *known;
 }
 
 size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t bytes) {

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <vector>
 
 #include "brick/base/clock.h"
 #include "brick/base/mutex.h"
@@ -15,7 +16,8 @@ namespace voldfs::replica {
 // (confirmed) all earlier records of the replication stream, so one bulk writer with megabytes in flight would slow
 // down every other client. While small requests compete with large writes, the gate therefore limits the unconfirmed
 // bytes to a window. The window shrinks when confirmations take longer than the path requires, and grows otherwise, as
-// in LEDBAT (RFC 6817). A writer that has the stream to itself is not throttled.
+// in LEDBAT (RFC 6817). Writers that have the stream to themselves are not throttled, so the creates and syncs
+// of a thread that writes large files do not count as competition.
 //
 // The CommitTracker owns one gate for each term (the period from a primary's election until it loses the role). A
 // writer calls await_turn() before it takes any lock, the Sequencer calls appended() once the record is in the stream,
@@ -23,12 +25,18 @@ namespace voldfs::replica {
 // may call any method.
 class StreamGate {
  public:
+  using Thread = server::ReplicaSet::Thread;
+
   // `now_us` is a monotonic clock in microseconds, which tests replace.
   explicit StreamGate(std::function<int64_t()> now_us = monotonic_us) : now_us_(std::move(now_us)) {}
 
-  // Notes that an application is waiting for a small request. If large writes are in its way, the gate throttles them
-  // for the next kGateHoldUs.
-  void note_small_request();
+  // Notes that `thread` is waiting for a small request. If large writes are in its way, the gate throttles them for the
+  // next kGateHoldUs, unless the thread has a free request left.
+  void note_small_request(const Thread& thread);
+
+  // Notes that `thread` is writing a large file. Its earlier small requests no longer make the gate throttle, and nor
+  // do its next kGateFreeRequests. Does nothing for the pid 0, which may stand for many threads.
+  void note_large_batch(const Thread& thread);
 
   // Waits until the next `bytes` of `write` may enter the stream, and returns how many of them to write now. The result
   // is less than `bytes` only if the write is divisible. Fewer than kEagerBytes pass without waiting.
@@ -53,6 +61,13 @@ class StreamGate {
     int64_t appended_us;
   };
 
+  struct KnownThread {
+    Thread thread{};
+    int64_t seen_us = 0;
+    int64_t limits_until_us = 0;  // The gate throttles for this thread's sake until then.
+    uint32_t free_requests = 0;
+  };
+
   // A period in which writers have arrived without a pause. It is used to measure the rate of the stream.
   struct Demand {
     int64_t since_us = 0;
@@ -62,6 +77,9 @@ class StreamGate {
   bool is_limiting(int64_t now_us) const REQUIRES(mutex_) {
     return !is_over_ && now_us < limits_until_us_ && now_us >= open_until_us_;
   }
+
+  // Returns the thread's entry in threads_, which is new if the thread was unknown.
+  KnownThread& remember(const Thread& thread) REQUIRES(mutex_);
 
   // If demand_ has lasted for kGateSlowAfterUs, starts a new period, and returns whether the rate of the old one was
   // below kGateBytesPerUsMin. Otherwise returns false.
@@ -83,7 +101,9 @@ class StreamGate {
   Demand demand_ GUARDED_BY(mutex_);
   size_t window_bytes_ GUARDED_BY(mutex_) = kGateWindowMin;
   int64_t base_delay_us_ GUARDED_BY(mutex_) = kGateSlowAfterUs;  // The estimated delay without any queue.
-  // The gate throttles until limits_until_us_, except that a slow stream keeps it open until open_until_us_.
+  std::vector<KnownThread> threads_ GUARDED_BY(mutex_);          // At most kGateThreadsMax.
+  // The gate throttles until limits_until_us_, the latest time of any thread, except that a slow stream keeps it open
+  // until open_until_us_.
   int64_t limits_until_us_ GUARDED_BY(mutex_) = 0, open_until_us_ GUARDED_BY(mutex_) = 0;
   uint64_t confirmed_while_open_ GUARDED_BY(mutex_) = 0;  // Bytes confirmed since a slow stream opened the gate.
   bool is_over_ GUARDED_BY(mutex_) = false;

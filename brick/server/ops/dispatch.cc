@@ -37,6 +37,7 @@ namespace voldfs::server {
 namespace {
 
 constexpr size_t kSmallRequestBytes = size_t{64} << 10;
+constexpr size_t kLargeBatchBytes = wire::kDataMax / 2;
 
 // Answers that mean "not carried out, send it again": a slot must not remember them.
 bool to_be_sent_again(int status) {
@@ -386,6 +387,14 @@ bool is_small_request(const Session& session, const wire::RequestView& request) 
          op != wire::Op::kWriteBack && op != wire::Op::kCopyRange && op != wire::Op::kRelease && op != wire::Op::kBatch;
 }
 
+// Tells the set which threads wait for small requests, and which write large files.
+void note_competition(ReplicaSet& set, const Session& session, const wire::RequestView& request) {
+  const ReplicaSet::Thread thread{session.id(), request.header.pid};
+  if (is_small_request(session, request)) set.note_small_request(thread);
+  else if (request.op() == wire::Op::kWriteBack && request.header.data_size >= kLargeBatchBytes)
+    set.note_large_batch(thread);
+}
+
 // In its slot, so that it runs once however often it is sent.
 int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
                 const wire::RequestView& request, uint64_t connection, std::vector<Payload>& payloads,
@@ -450,7 +459,7 @@ int check_and_run(ServerState& server, const std::shared_ptr<Session>& session, 
   if (server.store.has_moves() && !session->follows_moves()) return wire::kSessionGone;
   if (request.header.slot >= session->slots()) return EPROTO;
   session->touch();
-  if (server.set != nullptr && is_small_request(*session, request)) server.set->note_small_request();
+  if (server.set != nullptr) note_competition(*server.set, *session, request);
   if (request.header.flags & wire::kRequestFlagReclaim)
     server.reclaimed_ms.store(boottime_ms(), std::memory_order_relaxed);
   return run_in_slot(server, session, *operation, request, connection, payloads, reply);

@@ -17,6 +17,12 @@ class ReplicaSet {
   struct StreamPosition {
     uint64_t term, index;
   };
+  // A thread of an application. Requests that name no thread have the pid 0.
+  struct Thread {
+    uint64_t session;
+    uint32_t pid;
+    bool operator==(const Thread&) const = default;
+  };
   // The data of one request.
   struct Write {
     int64_t begun_us;  // monotonic_us()
@@ -34,7 +40,9 @@ class ReplicaSet {
   // A position that includes all changes that have ended. Nothing: the inode's copies are in doubt.
   virtual std::optional<StreamPosition> position_to_read(const store::InodeKey& inode) = 0;
   // An application waits for a request that should not queue behind large writes.
-  virtual void note_small_request() = 0;
+  virtual void note_small_request(const Thread& thread) = 0;
+  // A large batch of writes has arrived, for a file that only this thread writes.
+  virtual void note_large_batch(const Thread& thread) = 0;
   // Call without locks, before the next `bytes` of `write`. Waits while they would hold up small requests, and returns
   // how many to write now.
   virtual size_t await_turn(const Write& write, size_t bytes) = 0;

@@ -32,7 +32,8 @@ class FakeReplicaSet : public server::ReplicaSet {
     return is_full ? std::optional(Room{1U << 30U, 4096, 1000, 900}) : std::nullopt;
   }
   std::optional<StreamPosition> position_to_read(const store::InodeKey&) override { return std::nullopt; }
-  void note_small_request() override {}
+  void note_small_request(const Thread&) override {}
+  void note_large_batch(const Thread&) override {}
   size_t await_turn(const Write&, size_t bytes) override { return bytes; }
   void check_disk(bool, std::string_view) override {}
   void met_unreadable(int, std::string_view) override {}

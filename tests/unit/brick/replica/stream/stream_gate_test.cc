@@ -13,13 +13,26 @@ namespace {
 class StreamGateTest : public testing::Test {
  protected:
   static constexpr size_t kLarge = size_t{1} << 20;
+  static constexpr StreamGate::Thread kWorker{1, 100}, kWriter{1, 101};
 
   size_t pass(size_t bytes, bool is_divisible = true) {
     return gate_.await_turn({now_us_, bytes, is_divisible}, bytes);
   }
   void meet_backlog() {
     gate_.appended(++index_, kLarge);
-    gate_.note_small_request();
+    gate_.note_small_request(kWorker);
+  }
+  // Returns whether the gate throttles after `thread` has made `count` small requests behind a backlog.
+  bool limits_after_requests(const StreamGate::Thread& thread, uint32_t count = 1) {
+    gate_.appended(++index_, kLarge);
+    for (uint32_t i = 0; i < count; ++i) gate_.note_small_request(thread);
+    gate_.confirmed(index_);
+    return limits();
+  }
+  bool limits() {
+    const size_t piece = pass(kLarge);
+    gate_.appended(index_, piece);  // This record is confirmed already, so the window stays as it is.
+    return piece < kLarge;
   }
   std::future<size_t> waiting_write(size_t bytes, bool is_divisible = true) {
     const size_t before = gate_.waiting();
@@ -45,7 +58,7 @@ class StreamGateTest : public testing::Test {
 };
 
 TEST_F(StreamGateTest, Writer_Alone_IsNotLimited) {
-  gate_.note_small_request();
+  gate_.note_small_request(kWorker);
   gate_.appended(++index_, 8 * kLarge);
   EXPECT_EQ(pass(kLarge), kLarge);
 }
@@ -59,6 +72,55 @@ TEST_F(StreamGateTest, Writer_BesideSmallRequests_WaitsAndGoesInPieces) {
   EXPECT_EQ(pass(kLarge, false), kLarge);
   now_us_ += kGateHoldUs;
   EXPECT_EQ(pass(kLarge), kLarge);
+}
+
+TEST_F(StreamGateTest, SmallRequests_OfAWriter_AreFreeUpToABoundAfterEachBatch) {
+  for (int file = 0; file < 3; ++file) {
+    gate_.note_large_batch(kWriter);
+    EXPECT_FALSE(limits_after_requests(kWriter, kGateFreeRequests));
+  }
+  EXPECT_TRUE(limits_after_requests(kWriter));
+}
+
+TEST_F(StreamGateTest, FirstBatch_OfAThread_EndsTheWaitsThatItsCreateHasCaused) {
+  gate_.appended(++index_, kLarge);
+  gate_.note_small_request(kWriter);
+  auto write = waiting_write(kLarge);
+  gate_.note_large_batch(kWriter);
+  EXPECT_EQ(write.get(), kLarge);
+}
+
+TEST_F(StreamGateTest, Batch_OfOneThread_LeavesTheLimitForAnotherInPlace) {
+  for (const StreamGate::Thread other : {kWorker, {kWriter.session + 1, kWriter.pid}, {kWriter.session, 0}}) {
+    EXPECT_TRUE(limits_after_requests(other));
+    now_us_ += kGateHoldUs / 2;
+    EXPECT_TRUE(limits_after_requests(kWriter, kGateFreeRequests + 1));
+    gate_.note_large_batch(kWriter);
+    EXPECT_TRUE(limits());
+    now_us_ += kGateHoldUs / 2;
+    EXPECT_FALSE(limits());
+  }
+}
+
+// The batches of an older release name no thread, and no request from outside of the mount's PID namespace does.
+TEST_F(StreamGateTest, Batch_WithoutAThread_FreesNoRequest) {
+  constexpr StreamGate::Thread kUnknown{1, 0};
+  gate_.note_large_batch(kUnknown);
+  EXPECT_TRUE(limits_after_requests(kUnknown));
+  gate_.note_large_batch(kUnknown);
+  EXPECT_TRUE(limits());
+}
+
+TEST_F(StreamGateTest, Threads_BeyondTheBound_DisplaceTheOneThatIsSilentLongest) {
+  gate_.note_large_batch(kWriter);
+  gate_.note_large_batch(kWorker);
+  for (uint32_t pid = 1; pid < kGateThreadsMax; ++pid) {
+    ++now_us_;
+    gate_.note_large_batch(kWriter);
+    gate_.note_small_request({2, pid});
+  }
+  EXPECT_FALSE(limits_after_requests(kWriter));
+  EXPECT_TRUE(limits_after_requests(kWorker));
 }
 
 TEST_F(StreamGateTest, SmallerWrite_GoesFirst_AndItsFailureHoldsUpNobody) {
