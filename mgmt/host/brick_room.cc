@@ -1,6 +1,8 @@
 #include "mgmt/host/brick_room.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -10,6 +12,8 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/mount_entry.h"
+#include "brick/base/unique_fd.h"
 #include "mgmt/host/brick_path.h"
 #include "mgmt/host/hung_disks.h"
 
@@ -49,6 +53,16 @@ bool has_own_disk(const std::string& brick, const std::string& mount_point) {
   return !error;
 }
 
+// Returns whether the directory is on xfs, or on a btrfs that is not set to compress it.
+bool is_uncompressed_with_reflinks(const std::string& path) {
+  const unique_fd directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  const auto mount = directory ? mount_entry_of(directory.get()) : std::nullopt;
+  if (!mount || mount->type != "btrfs") return mount && mount->type == "xfs";
+  int flags = 0;
+  return mount->options.find("compress") == std::string::npos &&
+         ::ioctl(directory.get(), FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_COMPR_FL) == 0;
+}
+
 std::string mebibytes_text(uint64_t bytes) { return std::to_string(bytes >> 20U) + " MiB"; }
 
 }  // namespace
@@ -68,20 +82,26 @@ nlohmann::json measure_bricks(const nlohmann::json& bricks) {
     if (::stat(mount_point.c_str(), &st) != 0 || ::statvfs(mount_point.c_str(), &space) != 0) continue;
     Usage usage = brick.at("leaving").get<bool>() ? usage_of(path, until_ms) : Usage{};
     if (!usage.is_whole && has_own_disk(path, mount_point))
-      usage.bytes = uint64_t{space.f_blocks - space.f_bfree} * space.f_frsize;
+      usage.bytes = std::max(usage.bytes, uint64_t{space.f_blocks - space.f_bfree} * space.f_frsize);
     measured[path] = {{"device", uint64_t{st.st_dev}},
                       {"total", uint64_t{space.f_blocks} * space.f_frsize},
                       {"free", uint64_t{space.f_bavail} * space.f_frsize},
-                      {"used", usage.bytes}};
+                      {"used", usage.bytes},
+                      {"may_compress", !is_uncompressed_with_reflinks(path)}};
   }
   return measured;
+}
+
+uint64_t unshared_bytes_of(const std::string& brick, int64_t until_ms) {
+  return is_uncompressed_with_reflinks(brick) ? usage_of(brick, until_ms).bytes : 0;
 }
 
 std::optional<BrickRoom> room_in(const nlohmann::json& measured, const std::string& host, const std::string& path) {
   if (!measured.contains(path)) return std::nullopt;
   const nlohmann::json& disk = measured.at(path);
-  return BrickRoom{host + " " + disk.at("device").dump(), false, disk.at("total").get<uint64_t>(),
-                   disk.at("free").get<uint64_t>(), disk.at("used").get<uint64_t>()};
+  return BrickRoom{host + " " + disk.at("device").dump(), false,
+                   disk.at("total").get<uint64_t>(),      disk.at("free").get<uint64_t>(),
+                   disk.at("used").get<uint64_t>(),       disk.value("may_compress", true)};
 }
 
 Explained<void> check_room_to_leave(const std::vector<BrickRoom>& bricks, unsigned min_free_percent) {
@@ -103,7 +123,7 @@ Explained<void> check_room_to_copy(const std::vector<PlannedCopy>& copies) {
   std::map<std::string, uint64_t> needed_by_disk;
   for (const auto& [name, from, to] : copies) {
     uint64_t& needed = needed_by_disk[to.disk];
-    needed += std::min(from.used, from.total - std::min(from.total, from.free));  // the disk may compress
+    needed += from.may_compress ? std::min(from.used, from.total - std::min(from.total, from.free)) : from.used;
     const bool is_as_large_and_empty = to.total >= from.total && to.free >= to.total / 100 * kEmptyFreePercent;
     if (needed <= (is_as_large_and_empty ? to.total : to.free)) continue;
     return explain("Nothing was changed: there is not enough free space for brick " + name + ". Its disk must store " +

@@ -11,6 +11,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "brick/base/clock.h"
 #include "brick/base/config/snapshot_list.h"
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/former_use.h"
@@ -39,6 +40,7 @@ namespace {
 
 constexpr uint64_t kStateSpaceMin = 256u << 20;  // for the log, its snapshots and a new state.json beside the old one
 constexpr uint32_t kMapTimeoutMs = 300;
+constexpr int64_t kBrickWalksMs = 1000;  // This is the time for the walks of all bricks together.
 
 class Examination {
  public:
@@ -70,6 +72,7 @@ class Examination {
 
   const ClusterState& state_;
   const ExamineOptions& options_;
+  int64_t walk_ms_left_ = kBrickWalksMs;
   Json findings_ = Json::array();
   std::map<std::string, std::set<uint16_t>> listened_;  // ports, by address; looked at once
 };
@@ -226,6 +229,11 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
   struct statvfs space {};
   if (::statvfs(brick.path.c_str(), &space) == 0) {
     for (Json& each : examine_space(volume.map, brick, space)) findings_.push_back(std::move(each));
+    // Each brick gets half of the time that is left, so that a large one does not use up the time of the others.
+    const int64_t begun_ms = boottime_ms();
+    for (Json& each : examine_shared_blocks(volume.map, brick, space, begun_ms + walk_ms_left_ / 2))
+      findings_.push_back(std::move(each));
+    walk_ms_left_ -= boottime_ms() - begun_ms;
   }
   if (brick.is_witness) return true;
   std::vector<FileSystemAdvice> advice = advise_on_dataset(brick.path);

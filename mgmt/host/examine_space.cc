@@ -6,6 +6,8 @@
 
 #include "brick/base/config/snapshot_list.h"
 #include "brick/base/config/volume_options.h"
+#include "brick/base/disk/shared_blocks.h"
+#include "mgmt/host/brick_room.h"
 #include "mgmt/host/examine.h"
 
 namespace voldfs::mgmt {
@@ -77,6 +79,23 @@ Json examine_space(const dht::VolumeMap& map, const BrickInstance& brick, const 
   else if (inodes.is_below(low_inodes))
     say("warning", fmt::format("fewer than {} % of its inodes are free.", low_inodes), for_inodes);
   return findings;
+}
+
+Json examine_shared_blocks(const dht::VolumeMap& map, const BrickInstance& brick, const struct statvfs& disk,
+                           int64_t until_ms) {
+  // Clones outlive the option, so it counts even if it has been set to off.
+  const bool may_have_clones = map.options.contains(kReflinkCopiesKey) || map.options.contains(kSnapshotsOption);
+  if (!may_have_clones || !brick.is_replica || brick.is_witness) return Json::array();
+  const uint64_t needed = unshared_bytes_of(brick.path, until_ms);
+  const uint64_t total = uint64_t{disk.f_blocks} * disk.f_frsize;
+  if (needed <= total) return Json::array();
+  return Json::array({finding(
+      "warning", "bricks",
+      fmt::format("Brick {} of volume {}: its files share blocks. A heal would need at least {} MiB for them, but its "
+                  "file system has only {} MiB.",
+                  name_of(brick), map.name, needed >> 20U, total >> 20U),
+      "A replacement disk of the same size cannot be healed. Remove copies of large files, delete snapshots, or keep a "
+      "larger disk ready.")});
 }
 
 }  // namespace voldfs::mgmt
