@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/shared_blocks.h"
 #include "brick/replica/heal/foreign_entries.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
@@ -143,7 +144,8 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // Compare what is on the disk, not in the cache.
   FilePatcher file(tree_, recorder_, quarantine_writer_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
-  auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
+  auto patched =
+      is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, inode->fd.get(), file, report);
   // The attributes of .voldfs are each replica's own.
   if (!patched || patch.key == store::kDotKey) return patched;
   return change_or_postpone({Item::Kind::kAttributes, patch.key}, [&] {
@@ -167,7 +169,7 @@ void PatchApplier::mark_done(const Patch& patch, uint64_t present_size) {
   });
 }
 
-Result<void> PatchApplier::patch_file(const Patch& patch, FilePatcher& file, HealReport& report) {
+Result<void> PatchApplier::patch_file(const Patch& patch, int fd, FilePatcher& file, HealReport& report) {
   using enum PatchStep::Kind;
   if (auto resized = file.resize(patch.state.stat.size); !resized) return resized;
   for (const PatchStep& step : patch.steps) {
@@ -175,10 +177,15 @@ Result<void> PatchApplier::patch_file(const Patch& patch, FilePatcher& file, Hea
       report.hashes.push_back(file.hash(step.begin, step.end));
       continue;
     }
-    auto done = change_or_postpone({Item::Kind::kData, patch.key, {}, step.begin, step.end}, [&] {
+    const SecondaryReserve::Change change = [&] {
       if (step.kind == kData) return file.write(step.begin, step.data);
       return file.clear({step.kind == kHole ? Extent::Kind::kHole : Extent::Kind::kPreallocated, step.begin, step.end});
-    });
+    };
+    // As in the stream, an overwrite of shared blocks gets nothing from the reserve.
+    const bool is_final_without_loan =
+        is_retrying_ && step.kind == kData && next_shared(fd, step.begin, step.end) < step.end;
+    const Item item{Item::Kind::kData, patch.key, {}, step.begin, step.end};
+    auto done = is_final_without_loan ? change() : change_or_postpone(item, change);
     if (!done) return done;
   }
   report.bytes_read += file.bytes_read();

@@ -69,7 +69,7 @@ class PatchApplier {
   Result<void> apply(const Patch& patch, HealReport& report);
   Result<void> skip(const InodeKey& key, bool has_changed);
   void mark_done(const Patch& patch, uint64_t present_size);
-  Result<void> patch_file(const Patch& patch, FilePatcher& file, HealReport& report);
+  Result<void> patch_file(const Patch& patch, int fd, FilePatcher& file, HealReport& report);
   Result<void> patch_directory(const Patch& patch, int dir);
   // `is_logged` means that the file's data has changed, so that the log already lists the inode.
   Result<void> patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged);

@@ -229,11 +229,7 @@ Result<void> inherit_unverified_level(Tree& tree, DescriptorCache& descriptors, 
                                                              : Result<void>();
 }
 
-// A large write is a user's data, and so is one that fails because its blocks are shared on this replica. The primary
-// may have admitted any number of those, since they need no space there.
-bool is_user_data(DescriptorCache& descriptors, const TreeUpdate& update) {
-  constexpr uint64_t kRecordBytesMax = 4096;
-  if (update.size > kRecordBytesMax) return true;
+bool changes_shared_blocks(DescriptorCache& descriptors, const TreeUpdate& update) {
   const uint64_t end = update.offset + update.size;
   const auto fd = descriptors.get_writable(update.inodes[0].key);
   return fd && next_shared(*fd, update.offset, end) < end;
@@ -247,8 +243,12 @@ Result<void> repeat_with_reserve(SecondaryReserve& reserve, DescriptorCache& des
   if (update.op != kWrite && update.op != kStore && update.op != kAllocate && update.op != kClone)
     return reserve.run(kUpkeep, call);
   if (auto done = call(); done != fail(ENOSPC)) return done;
-  // A user's data must leave the last part of the reserve for removals.
-  return reserve.run_again(is_user_data(descriptors, update) ? kNewName : kUpkeep, call);
+  // The primary admits any number of overwrites that need no space on its own disk, so they would drain the reserve.
+  const bool overwrites = update.op == kWrite || (update.op == kAllocate && !(update.argument & FALLOC_FL_PUNCH_HOLE));
+  if (overwrites && changes_shared_blocks(descriptors, update)) return fail(ENOSPC);
+  // A larger write is a user's data, which must leave the last part of the reserve for removals.
+  constexpr uint64_t kRecordBytesMax = 4096;
+  return reserve.run_again(update.size > kRecordBytesMax ? kNewName : kUpkeep, call);
 }
 
 // A power loss can leave holes in the files that a primary maps, and a heal treats a short hole as zeros. Allocating
