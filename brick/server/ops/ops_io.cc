@@ -13,6 +13,7 @@
 #include "brick/store/disk/handles/handle.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/object_io.h"
+#include "brick/store/entry/unshare.h"
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/past/past.h"
 #include "brick/store/tables/store.h"
@@ -210,9 +211,10 @@ Result<void> op_fallocate(Call& call) {
     const store::HoleGuard hole = guard_hole(call, *file, may_extend ? body->offset : 0);
     store::CountedInode counted(&call.store.quotas(), file->fd());
     if (auto room = admit_allocation(call.store, counted, *body); !room) return room;
-    if (auto done = store::allocate(call.store, *file, body->mode, body->offset, body->length, caller); !done)
-      return done;
+    if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;
   }
+  if (auto done = store::unshare_long_range(call.store, *file, body->mode, body->offset, body->length, caller); !done)
+    return done;
   auto entry = store::entry_of(call.store, *file);
   if (!entry) return fail(entry.error());
   call.reply.set_body(*entry);

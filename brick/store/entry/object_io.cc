@@ -9,8 +9,6 @@
 #include <climits>
 #include <optional>
 
-#include "brick/base/disk/shared_blocks.h"
-#include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/attributes/attr.h"
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/state/brick_directory.h"
@@ -97,22 +95,6 @@ uint64_t append_offset(uint64_t planned, size_t size, const wire::Attr& after) {
   return after.size >= planned + size ? after.size - size : planned;
 }
 
-// Unshares a range that is too long for a single call. A healed replica has no clones, so the others may share blocks
-// that this one does not. Where files are cloned, all data is therefore covered. Each step waits for all replicas, so
-// that none of them builds up a queue of long copies.
-Result<void> unshare_in_steps(const Store& store, const Object& file, uint64_t offset, uint64_t end) {
-  const bool covers_all_data = disk().is_replicated() && store.directory().clones_copies();
-  for (;;) {
-    const auto begin = covers_all_data ? next_data(file.fd(), offset) : next_shared(file.fd(), offset, end);
-    if (!begin) return fail(begin.error());
-    if (*begin >= end) return {};
-    offset = *begin + std::min(end - *begin, kUnshareBytesMax);
-    const auto size = static_cast<off_t>(offset - *begin);
-    if (disk().fallocate(file.fd(), FALLOC_FL_KEEP_SIZE, static_cast<off_t>(*begin), size) < 0) return fail_errno();
-    if (auto synced = disk().is_replicated() ? sync_object(file, true) : Result<void>(); !synced) return synced;
-  }
-}
-
 }  // namespace
 
 Result<size_t> read_file(const Object& file, std::span<std::byte> out, uint64_t offset, bool direct) {
@@ -163,8 +145,7 @@ Result<void> sync_object(const Object& object, bool data_only) {
   return done == 0 ? Result<void>() : fail_errno();
 }
 
-Result<void> allocate(const Store& store, const Object& file, uint32_t mode, uint64_t offset, uint64_t length,
-                      const Credentials& caller) {
+Result<void> allocate(const Object& file, uint32_t mode, uint64_t offset, uint64_t length, const Credentials& caller) {
   constexpr uint32_t kKnown = FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE;
   if (mode & ~kKnown) return fail(EOPNOTSUPP);
   if (!fits(offset, length)) return fail(EFBIG);
@@ -172,8 +153,7 @@ Result<void> allocate(const Store& store, const Object& file, uint32_t mode, uin
   if (disk().fallocate(file.fd(), static_cast<int>(mode), static_cast<off_t>(offset), static_cast<off_t>(length)) < 0) {
     return fail_errno();
   }
-  if (length <= kUnshareBytesMax || !can_unshare(file.fd(), static_cast<int>(mode))) return {};
-  return unshare_in_steps(store, file, offset, offset + length);
+  return {};
 }
 
 Result<uint64_t> seek_data(const Object& file, uint32_t whence, uint64_t offset) {

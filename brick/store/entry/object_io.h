@@ -43,9 +43,7 @@ Result<Written> write_file(Store& store, const Object& file, std::span<const std
 Result<void> sync_object(const Object& object, bool data_only);
 
 // `mode`: 0, FALLOC_FL_KEEP_SIZE, with FALLOC_FL_PUNCH_HOLE or FALLOC_FL_ZERO_RANGE; EOPNOTSUPP for others.
-// On XFS, an allocation also replaces the shared blocks in the range with copies, on every replica.
-Result<void> allocate(const Store& store, const Object& file, uint32_t mode, uint64_t offset, uint64_t length,
-                      const Credentials& caller);
+Result<void> allocate(const Object& file, uint32_t mode, uint64_t offset, uint64_t length, const Credentials& caller);
 
 // `whence`: SEEK_DATA or SEEK_HOLE. ENXIO: beyond the end.
 Result<uint64_t> seek_data(const Object& file, uint32_t whence, uint64_t offset);

@@ -208,7 +208,7 @@ Result<void> clear_extent(Store& store, const wire::DataStep& step) {
   if (!attr) return fail(attr.error());
   if (step.range.offset >= attr->size || step.range.size == 0) return {};
   if (step.range.offset + step.range.size < attr->size)
-    return allocate(store, *file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, step.range.offset, step.range.size, {});
+    return allocate(*file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, step.range.offset, step.range.size, {});
   const RootScope scope;
   return disk().ftruncate(file->fd(), static_cast<off_t>(step.range.offset)) == 0 ? Result<void>() : fail_errno();
 }
