@@ -257,7 +257,8 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   if (size < 0) return fail_errno();
   auto fd = handles_.open_index_text({text, static_cast<size_t>(size)}, kOpenDirectory);
   const int error = fd ? 0 : fd.error().code;
-  if (!fd && error != ESTALE && error != ENOENT && error != EINVAL) return fail(error);
+  if (!fd && error != ESTALE && error != ENOENT && error != EINVAL)
+    return fail(is_retired(id) ? wire::kDirRemoved : error);
   struct stat stat;  // the kernel opens a removed directory for as long as it keeps the inode
   if (fd && fstat(fd->get(), &stat) != 0) return fail_errno();
   if (fd && stat.st_nlink != 0) {
@@ -412,12 +413,12 @@ bool Directories::retire(const Id& id) {
          DamageWatch::mark_stale(index_.fd(), id).has_value();
 }
 
-// The directory may have come back since. write_index() has then made a new entry, which has no mark.
+// The directory may have come back since. It then has no tombstone, and write_index() has made a new entry.
 void Directories::unlink_retired(const std::vector<Id>& ids) {
   for (const Id& id : ids) {
     RootScope scope;
     std::lock_guard loading(loading_[IdHash{}(id) % loading_.size()]);
-    if (DamageWatch::is_noted_stale(index_.fd(), id)) remove_leftover(index_.fd(), IdFolder::path(id).c_str());
+    if (is_retired(id)) remove_leftover(index_.fd(), IdFolder::path(id).c_str());
   }
 }
 
