@@ -48,8 +48,8 @@ struct Change {
 
   // Of kOwn.
   wire::Visibility visibility = wire::Visibility::kHidden;
-  uint32_t thread = 0;                    // the application's; 0: unknown
-  const wire::DirAfter* after = nullptr;  // the directory's new attributes on that subvolume, if it has sent them
+  uint32_t thread = 0;                     // the application's; 0: unknown
+  const wire::DirAfter* after = nullptr;   // the directory's new attributes on that subvolume, if it has sent them
   const wire::Attr* file_after = nullptr;  // the file's new attributes, if `when` is their grant
   // Of kRecall; null if nobody waits for an acknowledgement.
   RecallReply* reply = nullptr;

@@ -59,6 +59,9 @@ void MetadataCache::own_attributes_changed(const Change& change) {
     node.state().forget_attr(change.when);
     if (change.file_after && has_settled_blocks(*change.file_after))
       node.state().note_attr({*change.file_after, change.when});
+  } else if (const auto known = node.state().attr(); known && known->grant.brick == change.when.brick) {
+    // A late reply from before a move has set the location back, and the file's brick has granted what is cached.
+    node.state().forget_attr(change.when);
   }
 }
 

@@ -62,8 +62,11 @@ std::optional<size_t> ContentCache::read(const OpenFile& file, uint64_t offset, 
   const OpenFile::Address at = file.address();
   {
     const MutexLock lock(mutex_);
-    unreported_[at.object.id] = {at.brick, {at.object, content->attr.ctime, content->attr.ctime_ns, 0}, file.node(),
-                                 content->is_scanned, file.id()};
+    unreported_[at.object.id] = {at.brick,
+                                 {at.object, content->attr.ctime, content->attr.ctime_ns, 0},
+                                 file.node(),
+                                 content->is_scanned,
+                                 file.id()};
   }
   reports_.add(at.brick, at.object.id);
   return size;
@@ -89,7 +92,7 @@ bool ContentCache::has_unreported_read(const Node& node) const { return node.is_
 
 bool ContentCache::has_unreported_read(const OpenFile& file) const {
   const auto read = find_read(file.node()->id());
-  return read && read->open == file.id();
+  return read && read->open == file.id() && find_valid(*file.node());
 }
 
 void ContentCache::note_reported(const OpenFile& file) {

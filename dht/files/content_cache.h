@@ -33,7 +33,8 @@ class ContentCache {
   std::optional<Entry> attr(const NodePtr& node) const;
 
   bool has_unreported_read(const Node& node) const;
-  // Whether it was a read through this open. The open's write reports it, and note_reported() follows.
+  // Whether it was a read through this open, and the file has not changed since. The open's write reports it, and
+  // note_reported() follows.
   bool has_unreported_read(const OpenFile& file) const;
   void note_reported(const OpenFile& file);
   void report_read(const Node& node);  // now, blocking, if there is one
