@@ -6,7 +6,6 @@
 
 #include "brick/base/config/snapshot_list.h"
 #include "brick/base/config/volume_options.h"
-#include "brick/base/disk/shared_blocks.h"
 #include "mgmt/host/brick_room.h"
 #include "mgmt/host/examine.h"
 
@@ -84,7 +83,7 @@ Json examine_space(const dht::VolumeMap& map, const BrickInstance& brick, const 
 Json examine_shared_blocks(const dht::VolumeMap& map, const BrickInstance& brick, const struct statvfs& disk,
                            int64_t until_ms) {
   // Clones outlive the option, so it counts even if it has been set to off.
-  const bool may_have_clones = map.options.contains(kReflinkCopiesKey) || map.options.contains(kSnapshotsOption);
+  const bool may_have_clones = map.options.contains(kReflinkCopiesOption.key) || map.options.contains(kSnapshotsOption);
   if (!may_have_clones || !brick.is_replica || brick.is_witness) return Json::array();
   const uint64_t needed = unshared_bytes_of(brick.path, until_ms);
   const uint64_t total = uint64_t{disk.f_blocks} * disk.f_frsize;
