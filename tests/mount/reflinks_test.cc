@@ -10,6 +10,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/programs.h"
+#include "tests/lib/replica_processes.h"
 #include "tests/lib/seed.h"
 #include "tests/mount/snapshot_servers.h"
 

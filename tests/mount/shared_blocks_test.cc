@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "brick/base/config/volume_options.h"
 #include "brick/base/unique_fd.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
@@ -122,7 +123,7 @@ INSTANTIATE_TEST_SUITE_P(, SharedBlocksWith, testing::Values(Replicas::kNone, Re
 
 TEST_F(SharedBlocks, Fallocate_OnlyASecondaryShares_UnsharesThere) {
   ASSERT_NO_FATAL_FAILURE(start(Replicas::kThree, "xfs", kLong));
-  set_option(kReflinkCopiesKey, "on");
+  set_option(kReflinkCopiesOption.key, "on");
   const Server secondary{0, set().secondary()};
   run(secondary, kClone);
   ASSERT_EQ(first_shared_at(secondary), 0);
@@ -134,7 +135,7 @@ TEST_F(SharedBlocks, Clone_UnderAQuota_CountsInFull) {
   constexpr off_t kSize = 4 * kMebibyte;
   ASSERT_NO_FATAL_FAILURE(start(Replicas::kNone, "xfs", kSize));
   servers_->site().change_map([](dht::VolumeMap& map) {
-    map.options[kReflinkCopiesKey] = "on";
+    map.options[kReflinkCopiesOption.key] = "on";
     map.quotas.enabled = map.quotas.nests = true;
     ++map.quotas.generation;
     map.quotas.limits.push_back({kWholeVolume, kRootId, {10 * kMebibyte}, {0}});

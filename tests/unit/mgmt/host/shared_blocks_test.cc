@@ -1,5 +1,3 @@
-#include "brick/base/disk/shared_blocks.h"
-
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "brick/base/config/volume_options.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/host/brick_room.h"
 #include "mgmt/host/examine_space.h"
@@ -22,7 +21,7 @@ class BrickWithClones : public testing::TestWithParam<const char*> {
  protected:
   BrickWithClones() {
     map_.name = "vol";
-    map_.options[kReflinkCopiesKey] = "on";
+    map_.options[kReflinkCopiesOption.key] = "on";
     brick_.is_replica = true;
     brick_.path = disk_.path();
     std::ofstream(brick_.path + "/image") << std::string(size_t{8} << 20U, 'x');
