@@ -157,8 +157,8 @@ TEST_F(SharedBlocks, Clone_UnderAQuota_CountsInFull) {
 
 using SharedBlocksFault = SharedBlocks;
 
-TEST_F(SharedBlocksFault, Overwrite_FillsASecondaryThatShares_ItLeavesWithItsReserveAndIsHealed) {
-  constexpr off_t kSize = 8 * kMebibyte;
+TEST_F(SharedBlocksFault, Overwrite_FillsASecondaryThatShares_ItKeepsTheReserveForRemovalsAndIsHealed) {
+  constexpr off_t kSize = 16 * kMebibyte;
   ASSERT_NO_FATAL_FAILURE(start(Replicas::kThree, "xfs", kSize));
   const Server full{0, set().secondary()};
   const auto reserve_bytes = [&] {
@@ -171,7 +171,7 @@ TEST_F(SharedBlocksFault, Overwrite_FillsASecondaryThatShares_ItLeavesWithItsRes
   for (off_t offset = 0; offset < kSize; offset += kBlock) ASSERT_EQ(write_at(offset, kBlock, 'n'), 0) << offset;
   ASSERT_EQ(fails(::fsync(file_.get())), 0);
   EXPECT_EQ(set().status(set().primary())["view"]["in_sync"].size(), 2);
-  EXPECT_GE(reserve_bytes(), whole_reserve / 2) << "Only the records of the brick may have used it.";
+  EXPECT_GE(reserve_bytes(), whole_reserve / 16) << "Only the records of the brick may have used the last eighth.";
   run(full, "rm filler; sync -f .");
   ASSERT_TRUE(set().await_settled());
   expect_content_everywhere();

@@ -181,11 +181,11 @@ Result<void> PatchApplier::patch_file(const Patch& patch, int fd, FilePatcher& f
       if (step.kind == kData) return file.write(step.begin, step.data);
       return file.clear({step.kind == kHole ? Extent::Kind::kHole : Extent::Kind::kPreallocated, step.begin, step.end});
     };
-    // As in the stream, an overwrite of shared blocks gets nothing from the reserve.
-    const bool is_final_without_loan =
-        is_retrying_ && step.kind == kData && next_shared(fd, step.begin, step.end) < step.end;
+    // As in the stream, an overwrite of shared blocks must leave the last part of the reserve for removals.
+    const bool is_limited = is_retrying_ && step.kind == kData && next_shared(fd, step.begin, step.end) < step.end;
     const Item item{Item::Kind::kData, patch.key, {}, step.begin, step.end};
-    auto done = is_final_without_loan ? change() : change_or_postpone(item, change);
+    auto done =
+        is_limited ? reserve_.run(SecondaryReserve::Purpose::kNewName, change) : change_or_postpone(item, change);
     if (!done) return done;
   }
   report.bytes_read += file.bytes_read();

@@ -3,6 +3,10 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
 
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/reflink.h"
@@ -229,26 +233,39 @@ Result<void> inherit_unverified_level(Tree& tree, DescriptorCache& descriptors, 
                                                              : Result<void>();
 }
 
-bool changes_shared_blocks(DescriptorCache& descriptors, const TreeUpdate& update) {
+// Repeats a change of data that has failed with ENOSPC. An overwrite of shared blocks needs space here, although it may
+// have needed none on the primary.
+Result<void> repeat_on_full_disk(SecondaryReserve& reserve, int fd, const TreeUpdate& update,
+                                 const SecondaryReserve::Change& call) {
+  using enum store::Reserve::Purpose;
+  const bool is_write = update.op == TreeUpdate::Op::kWrite;
+  // After a blackout, a client's read makes the primary send bytes that this copy usually has already.
+  std::vector<std::byte> present(is_write ? update.size : 0);
+  if (is_write && pread_fully(fd, present, update.offset) == present.size() && std::ranges::equal(present, update.data))
+    return {};
+  // A user's data must leave the last part of the reserve for removals.
+  constexpr uint64_t kRecordBytesMax = 4096;
   const uint64_t end = update.offset + update.size;
-  const auto fd = descriptors.get_writable(update.inodes[0].key);
-  return fd && next_shared(*fd, update.offset, end) < end;
+  const bool is_user_data = update.size > kRecordBytesMax || next_shared(fd, update.offset, end) < end;
+  const Result<void> done = reserve.run_again(is_user_data ? kNewName : kUpkeep, call);
+  if (done || !is_write) return done;
+  // The failed write has moved the mtime, and this replica may now have to take over. Its error takes precedence.
+  const Timestamp& mtime = update.inodes[0].stat.mtime;
+  const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, timespec{mtime.seconds, mtime.nanoseconds}};
+  static_cast<void>(::futimens(fd, times.data()));
+  return done;
 }
 
 Result<void> repeat_with_reserve(SecondaryReserve& reserve, DescriptorCache& descriptors, const TreeUpdate& update,
                                  const SecondaryReserve::Change& call) {
   using enum TreeUpdate::Op;
-  using enum store::Reserve::Purpose;
   reserve.refill();
   if (update.op != kWrite && update.op != kStore && update.op != kAllocate && update.op != kClone)
-    return reserve.run(kUpkeep, call);
+    return reserve.run(store::Reserve::Purpose::kUpkeep, call);
   if (auto done = call(); done != fail(ENOSPC)) return done;
-  // The primary admits any number of overwrites that need no space on its own disk, so they would drain the reserve.
-  const bool overwrites = update.op == kWrite || (update.op == kAllocate && !(update.argument & FALLOC_FL_PUNCH_HOLE));
-  if (overwrites && changes_shared_blocks(descriptors, update)) return fail(ENOSPC);
-  // A larger write is a user's data, which must leave the last part of the reserve for removals.
-  constexpr uint64_t kRecordBytesMax = 4096;
-  return reserve.run_again(update.size > kRecordBytesMax ? kNewName : kUpkeep, call);
+  return descriptors.get_writable(update.inodes[0].key).and_then([&](int fd) {
+    return repeat_on_full_disk(reserve, fd, update, call);
+  });
 }
 
 // A power loss can leave holes in the files that a primary maps, and a heal treats a short hole as zeros. Allocating

@@ -205,6 +205,18 @@ TEST_F(RecordingDiskTest, ZeroingStopsHalfway_SecondaryGetsWhatWasDone) {
   expect_equal();
 }
 
+TEST_F(RecordingDiskTest, Overwrite_FindsNoSpaceOnTheSecondary_FailsOnlyIfItChangesBytes) {
+  const unique_fd file = create("file");
+  ASSERT_EQ(write(file, 9'000, 1), 9'000);
+  apply();
+  ASSERT_EQ(write(file, 8'000, 1), 8'000);
+  test::with_failing_call({SYS_pwritev2, ENOSPC}, [&] { expect_equal(); });
+  ASSERT_EQ(write(file, 8'000, 0), 8'000);
+  test::with_failing_call({SYS_pwritev2, ENOSPC},
+                          [&] { EXPECT_EQ(outcome_of(applier.apply(sink.updates.back().bytes)), ENOSPC); });
+  EXPECT_EQ(read_stat(open_entry(secondary.root(), "file")->get())->mtime, read_stat(file.get())->mtime);
+}
+
 TEST_F(RecordingDiskTest, SecondaryDiffers_UpdateFailsOrIsRefusedWithoutAChange) {
   const unique_fd file = create("file");
   ASSERT_EQ(write(file, 1, 0), 1);
