@@ -178,6 +178,13 @@ void CommitTracker::set_awaited(const View& stored, std::span<const Id> joining)
     follower.is_awaited &= std::find(joining.begin(), joining.end(), voter) != joining.end();
   for (const Id& voter : stored.in_sync)
     if (voter != stored.primary) entry(voter).is_awaited = true;
+  // A replaced disk never returns. Its entry would hold records in the buffer, and keep copies out of the stream.
+  for (const Id& voter : std::exchange(voters_, stored.voters)) {
+    const auto found = followers_.find(voter);
+    if (found != followers_.end() && std::ranges::count(voters_, voter) == 0 && !found->second.is_awaited &&
+        !found->second.is_streaming)
+      followers_.erase(found);
+  }
   minimum_ = stored.min_in_sync;
   may_have_served_ |= minimum_ < 2;
   in_sync_ = stored.in_sync.size();

@@ -114,7 +114,8 @@ class CommitTracker {
   bool is_closed() const;
 
   // Awaits the secondaries that the view `stored` lists as in sync, and continues to await those in `joining`. All
-  // others are no longer awaited. REQUIRES: no view is being proposed.
+  // others are no longer awaited, and an offline secondary that has lost its vote is forgotten. REQUIRES: no view is
+  // being proposed.
   void set_awaited(const View& stored, std::span<const Id> joining);
 
   // Starts to await a secondary, before a view that includes it is proposed. Returns false and does nothing if the
@@ -171,6 +172,7 @@ class CommitTracker {
   mutable Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable changed_;
   std::map<Id, Entry> followers_ GUARDED_BY(mutex_);
+  std::vector<Id> voters_ GUARDED_BY(mutex_);  // The voters of the last stored view.
   uint64_t flushed_ GUARDED_BY(mutex_) = 0;
   size_t reserved_bytes_ GUARDED_BY(mutex_) = 0;  // The sum of the reservations of reserve_backlog().
   size_t minimum_ GUARDED_BY(mutex_) = 1;         // The stored view's min-in-sync.

@@ -130,6 +130,19 @@ TEST_F(CommitTrackerTest, Clones_NeedTheSameReflinksEverywhere_AndReachNoOlderRe
   EXPECT_FALSE(commits_.do_all_take_copies(Reflinks::kXfs));
 }
 
+TEST_F(CommitTrackerTest, ReplacedSecondary_LosesItsVote_NoLongerKeepsCopiesOutOfTheStream) {
+  View view;
+  view.primary = kRootId;
+  view.in_sync = {view.primary, first_.peer()};
+  view.voters = {view.primary, first_.peer(), second_.peer()};
+  commits_.detach(second_.peer());
+  commits_.set_awaited(view, {});
+  EXPECT_FALSE(commits_.do_all_take_copies());
+  view.voters.pop_back();
+  commits_.set_awaited(view, {});
+  EXPECT_TRUE(commits_.do_all_take_copies());
+}
+
 TEST_F(CommitTrackerTest, Digests_CountForTheirOwnRecord) {
   for (const uint64_t index : {5, 6, 7}) commits_.take_digest(first_.peer(), {index, 42});
   commits_.take_digest(second_.peer(), {5, 42});
