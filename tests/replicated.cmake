@@ -2,7 +2,7 @@
 set(excluded
   # These have replicas of their own, or no volume.
   "Replica*" "ArbiterCheck.*" "RegisterHistory.*" "*/SnapshotRandom*" "SnapshotCases*"
-  "RestoreCases*" "RestoreRandom*" "*/SnapshotDisks*"
+  "RestoreCases*" "RestoreRandom*" "*/SnapshotDisks*" "*/Reflinks*" "SharedBlocks*"
   # Longer runs of the others, and the sizes of a plain brick's process.
   "*AgreementSlow.*" "CrashFaultSlow.*" "*ObservedChangesSlow.*" "*TwoMountsSlow.*" "ScaleSlow.*" "*.Brick_*StaysSmall"
   # A replicated volume has no passthrough.

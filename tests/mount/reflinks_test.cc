@@ -131,6 +131,7 @@ TEST_P(ReflinksFaultSlow, PowerCutsAmidFirstOverwrites_LeaveTheSnapshotExact) {
     servers_.kill(servers_.primary(0));
     servers_.restore();
     EXPECT_TRUE(snapshot_has(old));
+    std::ignore = ::fsync(open_image().get());  // It reports that unsynced writes may have been lost.
   }
 }
 
@@ -141,7 +142,9 @@ TEST_P(ReflinksFaultSlow, VolumeFilledBesideManySnapshots_StillFitsOnAReplacedDi
     overwrite(0, kChunks);
     servers_.site().take(fmt::format("later{}", i));
   }
-  for (int i = 0; write_file(mount_ / fmt::format("filler{}", i), 4 << 20) == 0;) ++i;
+  // btrfs counts data as used only when it is written back, and that delay would be a large part of so small a disk.
+  for (int i = 0; write_file(mount_ / std::to_string(i), 4 << 20) == 0; ++i)
+    ASSERT_EQ(::fsync(unique_fd(::open((mount_ / std::to_string(i)).c_str(), O_RDONLY | O_CLOEXEC)).get()), 0);
   EXPECT_GT(least_shared(".voldfs/past"), 6 * kImageBytes);
   const SnapshotServers::Server replaced{0, servers_.volume().replicas(0).secondary()};
   servers_.replace_disk(replaced);

@@ -179,9 +179,12 @@ TEST_F(RoundTrips, PhpSession_OpensLocksWritesAndUnlocks) {
     EXPECT_TRUE(eventually([&] { return requests()["lock_cancel"] > unlocks; }));
     return awaited;
   };
+  // After a further open without a write, the mount would expect the kernel to have the content.
   const auto prepare = [](const Path& path) {
-    write(create(path), "old");
-    EXPECT_EQ(::posix_fadvise(open(path, O_WRONLY).get(), 0, 0, POSIX_FADV_DONTNEED), 0);
+    unique_fd fd = create(path);
+    write(fd, "old");
+    EXPECT_EQ(::posix_fadvise(fd.get(), 0, 0, POSIX_FADV_DONTNEED), 0);
+    fd.reset();
     stat(path);
   };
   expect_requests({{"open", 1}, {"read", 1}, {"lock", 1}, {"write", 1}, {"lock_cancel", 1}}, session, prepare);
