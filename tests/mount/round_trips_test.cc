@@ -167,8 +167,10 @@ TEST_F(RoundTrips, AppendingALine_OpensAndWrites) {
 // The read is the open's content, so three round trips precede the close. The lock is given back after the close.
 TEST_F(RoundTrips, PhpSession_OpensLocksWritesAndUnlocks) {
   const auto session = [this](const Path& path) {
-    const uint64_t trips = volume_.mount_status(0)["bricks"][0]["round_trips"];
+    // The release of an earlier open must not count for this session.
+    EXPECT_TRUE(eventually([&] { return volume_.brick_status(0)["open_files"] == 0; }));
     const uint64_t unlocks = requests()["lock_cancel"];
+    const uint64_t trips = volume_.mount_status(0)["bricks"][0]["round_trips"];
     unique_fd fd = open(path, O_RDWR | O_CREAT);
     EXPECT_EQ(size_of(fd), 3U);
     EXPECT_EQ(::flock(fd.get(), LOCK_EX), 0);

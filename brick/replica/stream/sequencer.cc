@@ -86,6 +86,7 @@ void Sequencer::append(std::span<const Item> items, std::span<const std::byte> h
                        std::span<const InodeCtime> ctimes) {
   const CopyWork copied = copy_work_of(head);
   const Position position = add(RecordKind::kUpdate, items, head, data, ctimes, copied);
+  if (copied.is_clone) commits_.flush();  // The secondaries can clone while the primary finishes the request.
   if (data.size() + copied.bytes < kEagerBytes) return;
   commits_.gate().appended(position.index, data.size() + copied.bytes);
   commits_.flush();

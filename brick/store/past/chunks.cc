@@ -262,7 +262,7 @@ std::optional<Result<bool>> make_clone(Past& past, int source, const ChangedRang
     const CopyOnWrite cow(past, {copy.id});
     is_published = publish(past, cow, path, copy);
     // Even after a failure, some of the chunks may be in the layer.
-    if (auto ordered = past.records.after_unsynced_chunk(); !ordered) is_published = fail(ordered.error());
+    if (auto ordered = past.records.after_unsynced_chunk(file.get()); !ordered) is_published = fail(ordered.error());
   }
   if (!is_published || !*is_published) remove_leftover(past.dot, path.c_str());
   return is_published;

@@ -106,9 +106,14 @@ Result<void> RecordWriter::before_fsync() {
 
 Result<void> RecordWriter::before_name_change() { return has_fsynced_ ? sync_records() : Result<void>(); }
 
-// A sync that starts after this check sees the new record in before_fsync().
-Result<void> RecordWriter::after_unsynced_chunk() {
+// While users sync often, an fsync of each chunk costs much less than a sync of the file system before each of theirs.
+Result<void> RecordWriter::after_unsynced_chunk(int chunk) {
+  constexpr int64_t kRecentSyncMs = 100;
+  if (is_ordered_) return {};
+  if (running_syncs_ != 0 || boottime_ms() - last_sync_ms_ < kRecentSyncMs)
+    return before_fsync().and_then([&] { return result_of(disk().fsync(chunk)); });
   note_record();
+  // A sync that starts after this check sees the new record in before_fsync().
   return running_syncs_ != 0 ? sync_records() : Result<void>();
 }
 

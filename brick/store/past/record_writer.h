@@ -1,5 +1,6 @@
 #pragma once
 
+#include "brick/base/clock.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/past/layers.h"
 
@@ -25,13 +26,13 @@ class RecordWriter {
   // Exists from before the call of before_fsync() until the sync of a user's file has returned.
   class RunningSync {
    public:
-    explicit RunningSync(RecordWriter& writer) : count_(writer.running_syncs_) { ++count_; }
-    ~RunningSync() { --count_; }
+    explicit RunningSync(RecordWriter& writer) : writer_(writer) { ++writer_.running_syncs_; }
+    ~RunningSync() { writer_.last_sync_ms_ = boottime_ms(), --writer_.running_syncs_; }
     RunningSync(const RunningSync&) = delete;
     RunningSync& operator=(const RunningSync&) = delete;
 
    private:
-    std::atomic<unsigned>& count_;
+    RecordWriter& writer_;
   };
 
   // `dot` is a descriptor of `.voldfs`. Both arguments must outlive this object.
@@ -62,9 +63,9 @@ class RecordWriter {
   // Call before a link, unlink or rename. After an fsync, btrfs may add such a change to the log of that fsync (see
   // btrfs_log_new_name in the kernel), which would make it durable too early.
   Result<void> before_name_change();
-  // Call after a chunk that was not synced has been linked into its layer, and before the id's lock is released. An
-  // fsync that is already running could otherwise make the overwrite durable without the chunk.
-  Result<void> after_unsynced_chunk();
+  // Call after the open file `chunk`, which was not synced, has been linked into its layer, and before the id's lock is
+  // released. An fsync that is already running could otherwise make the overwrite durable without the chunk.
+  Result<void> after_unsynced_chunk(int chunk);
 
  private:
   // After this many links of one empty file, the next marker is a new file.
@@ -86,6 +87,7 @@ class RecordWriter {
   std::atomic<uint64_t> made_ = 1, synced_ = 0;
   std::atomic<bool> has_fsynced_ = true;  // True if an fsync may have happened since the last sync of the records.
   std::atomic<unsigned> running_syncs_ = 0;
+  std::atomic<int64_t> last_sync_ms_ = 0;  // When the last RunningSync ended.
   Mutex<LockLevel::kLeaf> mutex_;
   // The empty file of which new markers are hard links.
   std::shared_ptr<const unique_fd> marker_ GUARDED_BY(mutex_);
