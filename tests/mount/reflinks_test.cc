@@ -9,6 +9,7 @@
 #include "brick/base/disk/shared_blocks.h"
 #include "brick/base/unique_fd.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/files.h"
 #include "tests/lib/programs.h"
 #include "tests/lib/replica_processes.h"
 #include "tests/lib/seed.h"

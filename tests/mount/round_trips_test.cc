@@ -224,6 +224,7 @@ TEST_F(RoundTrips, AclOfANewFile_ActsAsOnALocalFileSystem) {
     write(fd, "content");
     std::vector<int> errors;
     EXPECT_EQ(::seteuid(user), 0);
+    errors.reserve(acls.size());
     for (const std::string& value : acls) errors.push_back(set_acl(fd, value));
     EXPECT_EQ(::seteuid(0), 0);
     fd.reset();

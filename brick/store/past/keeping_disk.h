@@ -27,7 +27,7 @@
 //   delete snapshot 2    moves the records that snapshot 1 needs to layer 1, and removes layer 2
 //
 // A change normally consults only the newest layer, so its cost does not grow with the number of snapshots. The price
-// is that the first overwrite of a chunk has to copy and sync the old data.
+// is that the first overwrite of a chunk has to clone the old data, or else to copy and sync it.
 //
 // The other headers divide the work as follows:
 //
