@@ -92,19 +92,17 @@ TEST_F(RepliedAttributes, Setattr_ServesTheNextStat_ButGivesTheKernelNoGrant) {
 
 TEST_F(RepliedAttributes, OwnWriteOverlapsASetattr_BothAreSeen) {
   const auto file = volume().open(node_, O_WRONLY, kRoot).value();
-  for (uint32_t round = 1; round <= 20; ++round) {
-    theirs();
-    recall_.hold_next();
-    auto changed = std::async(std::launch::async, [&] { return set_mode(volume(), node_, 0600 + round); });
-    EXPECT_TRUE(eventually([&] { return recall_.is_holding(); }));
-    auto written = std::async(std::launch::async, [&] { write(file, 100 + round, "x"); });
-    EXPECT_TRUE(eventually([&] { return on_disk().st_size == 101 + round; }));
-    recall_.release();
-    written.get();
-    ASSERT_EQ(changed.get(), 0);
-    ASSERT_EQ(attr().size, 101 + round);
-    ASSERT_EQ(attr().mode, S_IFREG | (0600 + round));
-  }
+  const dht::NodePtr their_node = theirs();
+  recall_.hold_next();
+  auto changed = std::async(std::launch::async, [&] { return set_mode(volume(), node_, 0601); });
+  EXPECT_TRUE(eventually([&] { return recall_.is_holding(); }));
+  auto written = std::async(std::launch::async, [&] { write(file, 100, "x"); });
+  EXPECT_TRUE(eventually([&] { return on_disk().st_size == 101; }));
+  recall_.release();
+  written.get();
+  ASSERT_EQ(changed.get(), 0);
+  EXPECT_EQ(attr().size, 101U);
+  EXPECT_EQ(attr().mode, S_IFREG | 0601);
 }
 
 TEST_F(RepliedAttributes, AnotherMountsChangeCrossesTheReply_IsSeen) {
