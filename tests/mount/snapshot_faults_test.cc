@@ -434,7 +434,8 @@ TEST_P(SnapshotDisksFaultSlow, Overwrites_FillTheDisk_AreRefusedUntilTheSnapshot
   const std::string data = "new" + std::string(clones && !volume().is_replicated() ? kPiece - 3 : 0, 'x');
   while (done < pieces && (error = put("image", data, done * kPiece)) == 0) ++done;
   ASSERT_EQ(error, ENOSPC);
-  EXPECT_GT(done, pieces / 6);  // xfs also sets aside 128 KiB around each overwritten block that was shared.
+  // xfs also sets aside 128 KiB around each overwritten block that was shared.
+  EXPECT_GT(done, pieces / (volume().file_system() == "xfs" && volume().is_replicated() ? 6 : 4));
   EXPECT_EQ(fails(::truncate((mount_ / "image").c_str(), 0)), ENOSPC);
   const FreshMount fresh(volume());
   for (off_t i = 0; i <= done; ++i)
@@ -444,7 +445,7 @@ TEST_P(SnapshotDisksFaultSlow, Overwrites_FillTheDisk_AreRefusedUntilTheSnapshot
   delete_all();
   for (const auto server : servers_->all()) servers_->run_at(server, "sync -f $d");
   // btrfs frees the old blocks only when the file uses no part of their extent.
-  if (volume().file_system() != "btrfs") {
+  if (volume().file_system() != "btrfs" || volume().is_replicated()) {
     EXPECT_TRUE(eventually([&] { return free_bytes() > done * kPiece * 9 / 10; })) << free_bytes();
   }
   EXPECT_TRUE(eventually([&] { return put("image", "new", done * kPiece) == 0; }));
