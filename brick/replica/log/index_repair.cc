@@ -4,11 +4,8 @@
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
 
-#include <algorithm>
 #include <bitset>
 #include <map>
-#include <string>
-#include <utility>
 #include <vector>
 
 #include "brick/base/disk/disk_health.h"
@@ -23,9 +20,6 @@ namespace {
 
 constexpr const char* kIndexSizeFile = "index-size";
 constexpr BlockAddress kIndexSizeBlock{.size = kLogBlockBytes};
-// The repair sorts this many entries of a directory at a time, which takes at most 20 MiB.
-constexpr size_t kRepairBatchEntries = 65'536;
-constexpr int kRepairBatchHalvingsMax = 8;
 
 // Reads the key of every entry in the uncertain directories. Reading a key restores the inode's record in the index. A
 // directory whose own record is lost is reached from its parent.
@@ -53,12 +47,6 @@ class IndexRepair {
   }
 
  private:
-  struct Entry {
-    ino_t inode = 0;
-    unsigned char type = DT_UNKNOWN;
-    std::string name;
-  };
-
   Result<void> list_pending() {
     while (!pending_.empty()) {
       const InodeKey key = pending_.back();
@@ -75,37 +63,24 @@ class IndexRepair {
     return {};
   }
 
-  // Each level of the recursion gets half as large a batch, which bounds the memory of all levels together.
   Result<void> list(int dir, const InodeKey& key, int depth) {
-    const size_t batch_max = kRepairBatchEntries >> std::min(depth, kRepairBatchHalvingsMax);
-    std::vector<Entry> batch;
     Result<void> result;
     const auto listed = each_entry(dir, ".", [&](const dirent& entry) {
-      if (!Tree::is_local(key, entry.d_name)) batch.push_back({entry.d_ino, entry.d_type, entry.d_name});
-      if (batch.size() == batch_max) result = visit_all(dir, std::exchange(batch, {}), depth);
+      if (!Tree::is_local(key, entry.d_name)) result = visit(dir, entry, depth);
       return result.has_value();
     });
-    if (!listed && !is_left_to_sweep(listed.error())) return listed;
-    return result ? visit_all(dir, std::move(batch), depth) : result;
+    return listed || is_left_to_sweep(listed.error()) ? result : listed;
   }
 
-  // A directory lists its names in the order of their hashes. In the order of the inodes, the disk seeks much less.
-  Result<void> visit_all(int dir, std::vector<Entry> batch, int depth) {
-    std::ranges::sort(batch, {}, &Entry::inode);
-    for (const Entry& entry : batch)
-      if (auto visited = visit(dir, entry, depth); !visited) return visited;
-    return {};
-  }
-
-  Result<void> visit(int dir, const Entry& entry, int depth) {
-    const auto key = tree_.key_at(dir, entry.name.c_str());
+  Result<void> visit(int dir, const dirent& entry, int depth) {
+    const auto key = tree_.key_at(dir, entry.d_name);
     if (!key && key.error().code == EXDEV) return {};  // The entry is a mount point.
     if (!key && is_left_to_sweep(key.error())) return {};
     if (!key && key.error().code != ENODATA) return fail(key.error());
-    if (entry.type != DT_DIR && entry.type != DT_UNKNOWN) return {};
+    if (entry.d_type != DT_DIR && entry.d_type != DT_UNKNOWN) return {};
     if (key) pending_.push_back(*key);
     if (key || depth == kKeylessDepthMax) return {};
-    const unique_fd below(::openat(dir, entry.name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    const unique_fd below(::openat(dir, entry.d_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
     if (!below) return errno == ENOTDIR ? Result<void>() : fail_errno();
     return list(below.get(), {}, depth + 1);
   }

@@ -134,19 +134,5 @@ TEST_F(JournalTest, PowerLoss_RestoresTheIndexAlsoBelowADirectoryWithoutAKey) {
   for (const InodeKey& key : keys) EXPECT_EQ(errno_of(replica.tree().open_inode(key, O_PATH)), 0);
 }
 
-// Below eight directories without keys, the repair sorts 256 entries at a time.
-TEST_F(JournalTest, PowerLoss_RestoresTheIndexForADirectoryOfSeveralBatches) {
-  ASSERT_TRUE(journal().cover(std::array{Item{Item::Kind::kEntry, store::kRootKey, "1"}}));
-  std::vector<InodeKey> keys;
-  for (int number = 0; number < 600; ++number) {
-    const std::string path = "1/2/3/4/5/6/7/8/" + std::to_string(number);
-    std::filesystem::create_directories(replica.path(path));
-    keys.push_back(replica.tree().ensure_key_at(replica.root(), path.c_str()).value());
-    ASSERT_TRUE(replica.tree().forget(keys.back()));
-  }
-  replica.reboot();
-  for (const InodeKey& key : keys) EXPECT_EQ(errno_of(replica.tree().open_inode(key, O_PATH)), 0);
-}
-
 }  // namespace
 }  // namespace voldfs::replica
