@@ -149,7 +149,8 @@ class Server:
             _, operation, unique = HEADER.unpack_from(request)
             if operation not in (FORGET, BATCH_FORGET, INTERRUPT):
                 error, body = self.answer(operation, request[HEADER.size:size])
-                os.writev(self.channel, [struct.pack("<IiQ", 16 + len(body), -error, unique), body])
+                with suppress(FileNotFoundError):  # The kernel has dropped the request, as it does at an unmount.
+                    os.writev(self.channel, [struct.pack("<IiQ", 16 + len(body), -error, unique), body])
 
     def answer(self, operation: int, body: memoryview) -> tuple[int, bytes]:
         """Returns an errno and the reply."""
