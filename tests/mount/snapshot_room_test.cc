@@ -105,6 +105,44 @@ TEST_P(SnapshotRoomFaultSlow, Rebalance_HasNoRoomForRecords_WaitsAndSaysWhy) {
   EXPECT_EQ(mismatches(live, without_stamps(copies_.at("old"))), "");
 }
 
+// btrfs counts written data as used only after a delay, so there a writer can take the last block in spite of min-free.
+class SnapshotRoomOfBtrfsFault : public SnapshotRoomFaultSlow {
+ protected:
+  void SetUp() override {
+    std::filesystem::create_directory(mount_ / "others");
+    ASSERT_EQ(write_file(mount_ / "log", kMebibyte), 0);
+    take("old");
+    ASSERT_EQ(write_file(mount_ / "log", 32 * kMebibyte), 0);
+  }
+  // Returns the size of the newest file of the primary's inode index.
+  uint64_t index_bytes() {
+    std::filesystem::path newest;
+    for (const auto& file :
+         std::filesystem::directory_iterator(servers_.disk(servers_.primary(0)) / ".voldfs/replica/inodes"))
+      if (!file.path().has_extension() && file.path().filename() != "salt") newest = std::max(newest, file.path());
+    return std::filesystem::file_size(newest);
+  }
+  void expect_removal_frees_full_disks() {
+    fill_disks(0);
+    ASSERT_EQ(fails(::unlink((mount_ / "log").c_str())), 0);
+    for (const auto server : servers_.all()) servers_.run_at(server, "sync -f $d");  // Only then does the space show.
+    EXPECT_TRUE(takes_a_new_file());
+    expect_all_exact();
+  }
+};
+
+TEST_P(SnapshotRoomOfBtrfsFault, NoBlockIsLeft_IndexHasFewKeys_GrownFileIsRemoved) {
+  expect_removal_frees_full_disks();
+}
+
+TEST_P(SnapshotRoomOfBtrfsFault, NoBlockIsLeft_IndexHasFilledItsBlock_GrownFileIsRemoved) {
+  for (int file = 0; index_bytes() % 4096 != 0; ++file) {
+    ASSERT_LT(file, 5'000);
+    ASSERT_EQ(write_file(mount_ / "others" / std::to_string(file), 0), 0);
+  }
+  expect_removal_frees_full_disks();
+}
+
 TEST(SnapshotRoomOfTwoBricksFaultSlow, FilesBehindStubs_AreRemovedFromAFullBrick_LeaveNoOrphan) {
   constexpr int kFiles = 1'500;
   SnapshotServers servers({2, Replicas::kNone, "ext4", 32});
@@ -128,13 +166,17 @@ TEST(SnapshotRoomOfTwoBricksFaultSlow, FilesBehindStubs_AreRemovedFromAFullBrick
   EXPECT_EQ(servers.site().list().broken_through, 0);
 }
 
+std::string name_of_disks(const testing::TestParamInfo<SnapshotRoomFaultSlow::ParamType>& each) {
+  return fmt::format("{}_{}", std::get<0>(each.param),
+                     std::get<1>(each.param) == Replicas::kNone ? "plain" : "arbiter");
+}
+
 INSTANTIATE_TEST_SUITE_P(All, SnapshotRoomFaultSlow,
                          testing::Combine(testing::Values("ext4", "xfs", "btrfs"),
                                           testing::Values(Replicas::kNone, Replicas::kArbiter)),
-                         [](const auto& each) {
-                           return fmt::format("{}_{}", std::get<0>(each.param),
-                                              std::get<1>(each.param) == Replicas::kNone ? "plain" : "arbiter");
-                         });
+                         name_of_disks);
+INSTANTIATE_TEST_SUITE_P(All, SnapshotRoomOfBtrfsFault, testing::Values(std::tuple("btrfs", Replicas::kArbiter)),
+                         name_of_disks);
 
 }  // namespace
 }  // namespace voldfs::test

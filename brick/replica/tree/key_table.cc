@@ -15,11 +15,13 @@
 #include "brick/store/disk/calls/disk.h"
 #include "brick/store/disk/calls/small_file.h"
 #include "brick/store/disk/space/write_room.h"
+#include "brick/store/disk/state/boot.h"
 
 namespace voldfs::replica {
 namespace {
 
-constexpr size_t kRecordsInBlock = 4096 / sizeof(KeyTable::Record);
+constexpr off_t kTableBlockBytes = 4096;
+constexpr size_t kRecordsInBlock = kTableBlockBytes / sizeof(KeyTable::Record);
 
 bool is_absent_record(const KeyTable::Record& record) { return record == KeyTable::Record{}; }
 
@@ -34,6 +36,15 @@ Result<void> write_table_record(int table, uint64_t serial, const KeyTable::Reco
   if (auto written = write(); written || !store::is_full(written.error())) return written;
   const store::RootScope root;
   return write();
+}
+
+// Preallocates a few blocks whenever the record at `offset` extends the file into a new one.
+void preallocate_ahead(int table, off_t offset) {
+  constexpr off_t kBlocksAhead = 4;
+  const off_t block_offset = offset - offset % kTableBlockBytes;
+  // A failure costs only this precaution. If the record itself does not fit, its write reports that.
+  if (::lseek(table, 0, SEEK_END) <= block_offset)
+    static_cast<void>(::fallocate(table, FALLOC_FL_KEEP_SIZE, block_offset, kBlocksAhead * kTableBlockBytes));
 }
 
 Result<unique_fd> open_table_file(int folder, const std::string& name, bool create) {
@@ -69,6 +80,11 @@ Result<void> collect_keys(int table, InodeKey next, size_t count, std::vector<In
 
 }  // namespace
 
+KeyTable::KeyTable(unique_fd folder, std::string suffix)
+    : folder_(std::move(folder)), suffix_(std::move(suffix)), is_on_btrfs_(store::is_on_btrfs(folder_.get())) {}
+
+uint64_t KeyTable::first_serial() const { return is_on_btrfs_ ? kRecordsInBlock : 1; }
+
 Result<KeyTable::Table> KeyTable::table_of(const InodeKey& key, bool create) {
   if (key.serial > kKeySerialMax) return create ? fail(EOVERFLOW) : Result<Table>();
   const MutexLock lock(tables_mutex_);
@@ -95,6 +111,7 @@ Result<void> KeyTable::put(const InodeKey& key, const Record& record) {
   const auto table = table_of(key, true);
   if (!table) return fail(table.error());
   const MutexLock lock(write_mutex_);
+  if (is_on_btrfs_) preallocate_ahead((*table)->get(), record_offset(key.serial));
   return write_table_record((*table)->get(), key.serial, record);
 }
 

@@ -21,9 +21,12 @@ using KeyVisitor = std::function<Result<bool>(const InodeKey&)>;
 // A persistent map from inode keys (the ids of inodes on all replicas) to records of 32 bytes. A replica has three of
 // them: the inode index (KeyMap), the CtimeTable and the DigestTable.
 //
-// A key consists of the term (election number) of the primary that assigned it and a serial number that counts from 1.
+// A key consists of the term (election number) of the primary that assigned it and a serial number that counts upwards.
 // Keys are therefore dense, and the map needs no search structure. Each term has a sparse file (a "table"), in which a
 // record is at 32 times its serial number. A lookup is a single pread().
+//
+// Removing a file under a snapshot creates inodes, so a table must be able to grow on a full disk. ext4 and xfs have
+// the brick's reserve for that. On btrfs, the table is preallocated a few blocks ahead instead.
 //
 // This class never syncs the files, so a record may be missing or outdated after a power loss. Any thread may call any
 // method.
@@ -38,8 +41,11 @@ class KeyTable {
   };
 
   // The files are in `folder`. Each is named after its term in decimal, followed by `suffix`.
-  explicit KeyTable(unique_fd folder, std::string suffix = {})
-      : folder_(std::move(folder)), suffix_(std::move(suffix)) {}
+  explicit KeyTable(unique_fd folder, std::string suffix = {});
+
+  // Returns the serial number that a new term should start with. On btrfs it skips the first block, because btrfs
+  // stores a shorter file inline, and then needs a free block for every write in spite of the preallocation.
+  uint64_t first_serial() const;
 
   // Returns zeros if the key has no record.
   Result<Record> get(const InodeKey& key);
@@ -68,6 +74,7 @@ class KeyTable {
 
   const unique_fd folder_;
   const std::string suffix_;
+  const bool is_on_btrfs_;
   // Prevents put() from writing into a block that erase() is about to deallocate.
   Mutex<LockLevel::kLeaf> write_mutex_;
   Mutex<LockLevel::kLeaf> tables_mutex_;

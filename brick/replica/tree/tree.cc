@@ -225,7 +225,7 @@ Result<uint64_t> Tree::count_keys(const InodeKey& first, const InodeKey& limit) 
 
 void Tree::begin_term(uint64_t term) {
   const MutexLock lock(mutex_);
-  next_key_ = std::max(next_key_, InodeKey{term, 1});
+  next_key_ = std::max(next_key_, InodeKey{term, keys_->index().first_serial()});
 }
 
 InodeKey Tree::next_key() const {

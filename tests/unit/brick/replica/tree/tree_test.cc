@@ -9,6 +9,7 @@
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/page_flusher.h"
 #include "brick/store/disk/attributes/xattr.h"
+#include "brick/store/disk/state/boot.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/replica/tree/test_tree.h"
 
@@ -30,8 +31,9 @@ TEST_F(TreeKeysTest, ImmutableFile_GetsOneKeyAndKeepsItsState) {
   ASSERT_TRUE(write_flags(file.get(), FS_IMMUTABLE_FL));
   const InodeState before = read_state(file.get()).value();
   EXPECT_EQ(errno_of(tree().key_of(file.get())), ENODATA);
-  EXPECT_EQ(tree().ensure_key_at(root(), "file").value(), (InodeKey{7, 1}));
-  EXPECT_EQ(tree().ensure_key(file.get()).value(), (InodeKey{7, 1}));
+  const InodeKey first = tree().next_key();
+  EXPECT_EQ(tree().ensure_key_at(root(), "file").value(), first);
+  EXPECT_EQ(tree().ensure_key(file.get()).value(), first);
   EXPECT_EQ(first_difference(before, read_state(file.get()).value()), "");
 }
 
@@ -102,13 +104,15 @@ TEST_F(TreeKeysTest, CopyOfTheRoot_IsRefused) {
 }
 
 TEST_F(TreeKeysTest, ForgottenKeys_GiveTheirBlocksBack) {
+  const bool is_on_btrfs = store::is_on_btrfs(root());
+  const InodeKey first{7, is_on_btrfs ? 128U : 1U}, last{7, first.serial + 399};
   for (int i = 0; i < 400; ++i) ASSERT_TRUE(tree().ensure_key(make(std::to_string(i)).get()));
-  EXPECT_EQ(tree().count_keys({}, tree().key_limit().value()).value(), 402U);
-  for (uint64_t serial = 2; serial < 400; ++serial) ASSERT_TRUE(tree().forget({7, serial}));
+  EXPECT_EQ(tree().count_keys({}, tree().key_limit().value()).value(), 2 + last.serial);
+  for (uint64_t serial = first.serial + 1; serial < last.serial; ++serial) ASSERT_TRUE(tree().forget({7, serial}));
   struct stat stat {};
   ASSERT_EQ(::stat(table().c_str(), &stat), 0);
-  EXPECT_EQ(stat.st_blocks * S_BLKSIZE, 2 * 4096);
-  EXPECT_EQ(tree().keys_from(store::kDotKey, 9).value(), (std::vector<InodeKey>{store::kDotKey, {7, 1}, {7, 400}}));
+  EXPECT_EQ(stat.st_blocks * S_BLKSIZE, (is_on_btrfs ? 5 : 2) * 4096);  // btrfs has three preallocated blocks.
+  EXPECT_EQ(tree().keys_from(store::kDotKey, 9).value(), (std::vector<InodeKey>{store::kDotKey, first, last}));
 }
 
 TEST_F(TreeKeysTest, ManyTerms_KeysAscendAndDescriptorsAreBounded) {
@@ -119,7 +123,7 @@ TEST_F(TreeKeysTest, ManyTerms_KeysAscendAndDescriptorsAreBounded) {
     keys.push_back(tree().ensure_key(make(std::to_string(term)).get()).value());
   }
   EXPECT_EQ(tree().keys_from({1, 1}, 1000).value(), keys);
-  EXPECT_EQ(tree().keys_from({9, 2}, 1).value(), std::vector{keys[2]});
+  EXPECT_EQ(tree().keys_from({9, keys[1].serial + 1}, 1).value(), std::vector{keys[2]});
   EXPECT_EQ(tree().key_limit().value(), tree().next_key());
   EXPECT_LE(names_in(AT_FDCWD, "/proc/self/fd")->size(), descriptors + 2 * kOpenIndexTablesMax);  // with the notes
   EXPECT_EQ(errno_of(tree().open_inode({8, UINT64_MAX}, O_RDONLY)), ESTALE);
