@@ -35,6 +35,7 @@ class Call:
     what: str
     begun: float
     waited_s: float = 0
+    allowed_s: float = WAIT_MAX_S
 
 
 def cpu_ticks() -> tuple[int, int]:
@@ -51,6 +52,7 @@ class Watch:
     def __init__(self, is_served: Callable[[Machine], bool], findings: Findings) -> None:
         self.is_served, self.findings = is_served, findings
         self.calls: set[Call] = set()
+        self.allowed_s = WAIT_MAX_S  # A fault may raise this while it lasts.
         self.longest_s = 0.0
         self.clock_s = 0.0  # It runs slowly while the test's own machine is busy.
         threading.Thread(target=self.watch, daemon=True).start()
@@ -63,7 +65,7 @@ class Watch:
             yield
         finally:
             self.calls.remove(call)
-            if call.waited_s > WAIT_MAX_S:
+            if call.waited_s > call.allowed_s:
                 self.findings.add(f"check 4: {what} on {machine} has waited for {time.monotonic() - call.begun:.1f} s")
 
     def watch(self) -> None:
@@ -77,6 +79,7 @@ class Watch:
                 age_s = time.monotonic() - call.begun
                 if self.is_served(call.machine):
                     call.waited_s += min(age_s, TICK_S) * weight
+                call.allowed_s = max(call.allowed_s, self.allowed_s)
                 self.longest_s = max(self.longest_s, call.waited_s)
                 if call.waited_s > HANG_S or age_s > HANG_ANYWAY_S:
                     self.findings.abort(f"check 4: {call.what} on {call.machine} has had no answer for {age_s:.0f} s")

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 from benchmark.disk import end_processes
+from calls import WAIT_MAX_S
 from harness.checks import run
 from machines import MIB, Disk, Machine
 from rows_bricks import has_stopped_moving
@@ -132,13 +133,18 @@ def blackout(site: Site, chance: random.Random) -> None:
 
 @row(0.7, unless=FAULTS, when=lambda site: bool(site.slow_server.disks))
 def slow_disk(site: Site, chance: random.Random) -> None:
-    """A failing disk needs 0.2 s for each seek."""
+    """A failing disk needs 0.2 s for each seek. A primary on it hands over its role only once it has to read from the
+    disk, so that pause may come at any time of the fault."""
+    has_primary = any(disk.brick == each["primary"] for disk in site.slow_server.disks for each in site.cluster.sets)
+
     def set_slow(is_slow: bool) -> None:
+        site.watch.allowed_s = WAIT_MAX_S + (SLOW_PRIMARY_S if is_slow and has_primary else 0)
         for disk in site.slow_server.disks:
             disk.drive.set_speed(seeks_per_s=5, bytes_per_s=5e6)
             disk.drive.set_delayed(is_slow)
 
-    site.allow_wait(SLOW_PRIMARY_S)
+    if not has_primary:
+        site.allow_wait(SLOW_PRIMARY_S)
     strike(site, chance, Fault("slow-disk", set(), lambda: set_slow(False)), lambda: set_slow(True), is_tolerated(site))
 
 
