@@ -29,6 +29,13 @@ enum class SnapshotQuery : uint32_t {
   // data: for each file that the client has reclaimed for writing, an OpenName and its name. It needs no snapshot. A
   // brick of release 0.4.0 refuses it.
   kOpenNames = 9,
+
+  // The remaining queries serve mirrors (mirror.h), and a brick of release 0.4.0 refuses them.
+  kHashes = 10,  // the object, offset, size; data: a u64 seed -> data: the u64 hash_block() of each block
+  // data: a BatchedQuery each -> BatchReply; data: a BatchedAnswer for each of the first few, which may be none. It
+  // needs no snapshot, and cannot contain kOpenNames or another batch.
+  kBatch = 11,
+  kNextNumber = 12,  // -> SnapshotNumber: SnapshotList::next. It needs no snapshot.
 };
 
 struct OpenName {
@@ -117,6 +124,12 @@ enum class SnapshotStep : uint32_t {
   // have emptied.
   kHasPart = 16,
   kLastUses = 17,  // -> data: a SnapshotUse for each snapshot that a client may have used here
+
+  // Only the root's home gets these two (mirror.h).
+  // data: a FollowReport and a text. This is the one step that a named key may send, if it can only read snapshots.
+  kFollow = 18,
+  // data: a list with the next version of MirrorNote -> data: the brick's list. EAGAIN: that version exists.
+  kSetMirror = 19,
 };
 
 inline constexpr uint32_t kRemovedFilesMax = 128;

@@ -11,9 +11,9 @@
 
 #include "brick/base/text/edit_distance.h"
 #include "brick/base/text/user_text.h"
+#include "brick/base/config/server_list.h"
 #include "fuse/options/glusterfs_options.h"
 #include "fuse/options/option_list.h"
-#include "fuse/options/server_list.h"
 
 namespace voldfs::fuse {
 namespace {

@@ -12,15 +12,15 @@
 #include <filesystem>
 #include <optional>
 
+#include "brick/base/config/server_list.h"
 #include "brick/base/host.h"
 #include "brick/base/unique_fd.h"
-#include "brick/client/connection.h"
 #include "dht/map/map_file.h"
 #include "dht/map/secret_file.h"
+#include "dht/subvolume/ask_servers.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/options/map_copies.h"
 #include "fuse/options/mount_paths.h"
-#include "fuse/options/server_list.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -31,46 +31,6 @@ constexpr char kSecretDirectory[] = "/etc/voldfs/secrets";
 constexpr uint16_t kGlusterdPort = 24007;
 
 bool path_exists(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
-
-// The map of the volume from a brick at the server's map port. Bricks of all volumes of the node share that port, and
-// the kernel chooses one by the connection's ports: another attempt meets another brick. Sets `met_others` if only
-// bricks of other volumes answer, and `is_silent` if the server does not answer in time.
-Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::string& volume, uint16_t port,
-                                     const client::ClientOptions& asking, bool& met_others, bool& is_silent) {
-  client::BrickAddress address;
-  address.host = literal;
-  address.port = port;
-  std::string why;
-  for (int tries = 0; tries < kMapAskTries; ++tries) {
-    const auto answer = client::ask(address, asking, wire::Op::kMapGet);
-    if (!answer) {
-      why = answer.error().is_errno() ? std::strerror(answer.error().code) : "it refused the request";
-      is_silent = answer.error().code == ETIMEDOUT || answer.error().code == EHOSTUNREACH;
-      if (answer.error().code != EACCES) return explain(why);
-      why = "its bricks belong to other volumes, or use a different secret";
-      continue;
-    }
-    auto map = dht::VolumeMap::parse({reinterpret_cast<const char*>(answer->data()), answer->size()});
-    if (!map || map->name == volume) return map;
-    why = "it serves volume " + map->name + " on that port";
-  }
-  met_others = true;
-  return explain(why);
-}
-
-// The management daemon has the maps of all volumes of its cluster.
-std::optional<dht::VolumeMap> ask_daemon(const std::string& literal, const std::string& volume, uint16_t port,
-                                         const client::ClientOptions& asking) {
-  const auto answer = client::ask({{}, 0, literal, port, {}}, asking, wire::Op::kMapGet);
-  if (!answer) return std::nullopt;
-  auto map = dht::VolumeMap::parse({reinterpret_cast<const char*>(answer->data()), answer->size()});
-  if (!map || map->name != volume) return std::nullopt;
-  return std::move(*map);
-}
-
-std::string stopped_text(const std::string& volume) {
-  return "volume " + volume + " is stopped; start it on one of its servers with: voldctl volume start " + volume;
-}
 
 // `is_of_node`: the volume is known to be one of this node's cluster.
 std::string secret_of(const MountSource& source, const MountOptions& options, bool is_of_node) {
@@ -101,10 +61,10 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
   // Of a volume that was stopped when the copy was made, somebody may know more.
   if (!copy || !is_certain || !copy->map.started) {
     bool met_others = false;
-    auto map = ask_servers(servers, source.volume, options.map_port, *secret, met_others);
+    auto map = dht::ask_servers(servers, source.volume, options.map_port, *secret, met_others);
     // A line of fstab that was written for GlusterFS may spell out its default port.
     if (!map && !met_others && options.map_port == kGlusterdPort)
-      map = ask_servers(servers, source.volume, kMapPort, *secret, met_others);
+      map = dht::ask_servers(servers, source.volume, kMapPort, *secret, met_others);
     if (map) {
       out.map = std::move(*map);
       out.secret = std::move(*secret);
@@ -113,7 +73,7 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
     }
     // The bricks that have answered may be another cluster's, unless they are this node's.
     if (!copy || (!is_certain && met_others && !copy->is_named_node)) return explain(std::move(map.error()));
-    if (!copy->map.started) return explain(stopped_text(source.volume));
+    if (!copy->map.started) return explain(dht::stopped_text(source.volume));
     if (copy->is_of_node) {
       out.secret_file = secret_of(source, options, true);
       secret = dht::read_secret(out.secret_file);
@@ -173,38 +133,6 @@ Explained<MountSource> MountSource::parse(const std::string& text) {
   if (!subdirectory) return explain(std::move(subdirectory.error()));
   source.subdirectory = std::move(*subdirectory);
   return source;
-}
-
-Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, const std::string& volume, uint16_t port,
-                                      const std::vector<uint8_t>& secret, bool& met_others) {
-  client::ClientOptions asking;
-  asking.client = Id::random();
-  asking.secret = secret;
-  asking.connect_timeout_ms = kMapAskMs;
-  asking.use_unix_sockets = false;
-  std::string tried;
-  std::vector<std::string> reachable;
-  for (const std::string& server : servers) {
-    const auto literals = resolve_all(server).value_or(std::vector<std::string>());
-    if (literals.empty()) tried += " " + server + ": unknown host;";
-    for (const std::string& literal : literals) {
-      bool is_silent = false;
-      auto map = ask_server(literal, volume, port, asking, met_others, is_silent);
-      if (map) return map;
-      if (!is_silent) reachable.push_back(literal);
-      tried += " " + server + ": " + map.error() + ";";
-    }
-  }
-  // Last, so that a daemon that hangs delays no mount that a brick can serve.
-  bool is_stopped = false;
-  for (const std::string& literal : reachable) {
-    auto map = ask_daemon(literal, volume, daemon_map_port(port), asking);
-    if (map && map->started) return std::move(*map);
-    is_stopped = is_stopped || map.has_value();
-  }
-  if (is_stopped) return explain(stopped_text(volume));
-  return explain("cannot get the configuration of volume " + volume + " from any server (port " + std::to_string(port) +
-                 "):" + tried);
 }
 
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options, Copies copies) {

@@ -46,11 +46,6 @@ Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions
 // NAME. Empty: the source has another form, or there is a volume called "snaps", for which the servers may be asked.
 std::string take_snapshot_name(MountSource& source, const MountOptions& options);
 
-// Asks the servers for the map: their bricks at `port`, then their voldmgmt. Sets `met_others` if bricks have answered
-// that do not know the secret, or serve another volume.
-Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, const std::string& volume, uint16_t port,
-                                      const std::vector<uint8_t>& secret, bool& met_others);
-
 // Lets a mount at `mount_point` follow its secret's file through a rotation. Null if the mount hides that file: reading
 // it would wait for the mount itself.
 std::shared_ptr<client::SecretSource> follow_secret(const FoundVolume& found, const std::string& mount_point);

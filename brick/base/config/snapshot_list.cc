@@ -28,6 +28,11 @@ Result<SnapshotList> SnapshotList::parse(std::string_view json) {
       last = snapshot.number;
       list.snapshots.push_back(std::move(snapshot));
     }
+    if (const auto note = document.find("mirroring"); note != document.end()) {
+      const auto writer = Id::parse(note->at("writer").get<std::string>());
+      if (!writer) return fail(EBADMSG);
+      list.mirroring = {note->at("version"), note->at("read_only"), *writer, note->at("text")};
+    }
   } catch (const nlohmann::json::exception&) {
     return fail(EBADMSG);
   }
@@ -44,8 +49,14 @@ std::string SnapshotList::to_json() const {
                    {"scheduled", each.is_scheduled},
                    {"last_ordinal", each.last_ordinal}});
   }
-  const nlohmann::json document{
+  nlohmann::json document{
       {"format", kSnapshotListFormat}, {"next", next}, {"broken_through", broken_through}, {"snapshots", all}};
+  if (mirroring.version != 0) {
+    document["mirroring"] = {{"version", mirroring.version},
+                             {"read_only", mirroring.is_read_only},
+                             {"writer", mirroring.writer.uuid()},
+                             {"text", mirroring.text}};
+  }
   return document.dump();
 }
 
@@ -65,6 +76,7 @@ void SnapshotList::merge(const SnapshotList& other) {
     if (theirs.number >= next) snapshots.push_back(theirs);
   next = std::max(next, other.next);
   broken_through = std::max(broken_through, other.broken_through);
+  mirroring = std::max(mirroring, other.mirroring);
 }
 
 Explained<void> check_snapshot_name(std::string_view name) {

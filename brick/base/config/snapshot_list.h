@@ -30,12 +30,25 @@ struct Snapshot {
   friend bool operator==(const Snapshot&, const Snapshot&) = default;
 };
 
+// What a volume knows about its mirrors, or about being one (docs/design/mirrors.md). The root's home decides each
+// version, and a merge of two lists keeps the higher one.
+struct MirrorNote {
+  uint64_t version = 0;
+  // True if only `writer` may change the volume's files or take snapshots.
+  bool is_read_only = false;
+  Id writer{};         // The id of a client, or the null id.
+  std::string text{};  // A status::Mirroring in JSON. It is empty in version 0.
+
+  auto operator<=>(const MirrorNote&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
+};
+
 // A volume's snapshots. Every brick has a copy. Copies can be merged in any order, because a number only ever goes from
 // undecided to listed to deleted. A value.
 struct SnapshotList {
   uint32_t next = 1;                  // lower numbers are decided: listed, or else deleted
   uint32_t broken_through = 0;        // the snapshots up to this number have lost something
   std::vector<Snapshot> snapshots{};  // by number
+  MirrorNote mirroring{};
 
   // EBADMSG.
   static Result<SnapshotList> parse(std::string_view json);

@@ -140,6 +140,10 @@ inline constexpr VolumeOption<std::string> kClaimsDirectoryOption{
     {"csi.claims-directory", OptionRange{OptionType::kDirectory, 0, 48}, "",
      "The directory in which the Kubernetes driver creates a subdirectory for each claim. Anyone who has the "
      "volume's secret may set the quotas of these subdirectories."}};
+inline constexpr VolumeOption<bool> kMirrorOption{
+    {"features.mirror", OptionRange{OptionType::kBool}, "off",
+     "Whether the volume may be a mirror. `mirror create` sets it. From then on, releases before 0.5.0 cannot serve "
+     "the volume's bricks."}};
 inline constexpr VolumeOption<bool> kReadOnlyOption{{"features.read-only", OptionRange{OptionType::kBool}, "off",
                                                      "Whether the bricks refuse every change with EROFS."}};
 inline constexpr VolumeOption<bool> kHasSnapshotsOption{
@@ -175,11 +179,11 @@ inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
 
 // Sorted by key.
 inline constexpr OptionInfo kVolumeOptions[] = {
-    kAllowOption,        kRejectOption,           kBrickLogLevelOption,  kMinFreeOption,      kReflinkCopiesOption,
-    kWriteProtectOption, kBrickDownTimeoutOption, kClientLogLevelOption, kOnBrickDownOption,  kMinInSyncOption,
-    kThrottleOption,     kClaimsDirectoryOption,  kReadOnlyOption,       kHasSnapshotsOption, kUssOption,
-    kWriteBehindOption,  kLockTimeoutOption,      kScheduleOption,       kOwnerGidOption,     kOwnerUidOption,
-    kEncryptionOption,   kDirCopiesOption};
+    kAllowOption,        kRejectOption,           kBrickLogLevelOption,  kMinFreeOption,     kReflinkCopiesOption,
+    kWriteProtectOption, kBrickDownTimeoutOption, kClientLogLevelOption, kOnBrickDownOption, kMinInSyncOption,
+    kThrottleOption,     kClaimsDirectoryOption,  kMirrorOption,         kReadOnlyOption,    kHasSnapshotsOption,
+    kUssOption,          kWriteBehindOption,      kLockTimeoutOption,    kScheduleOption,    kOwnerGidOption,
+    kOwnerUidOption,     kEncryptionOption,       kDirCopiesOption};
 
 // Returns the id for a volume whose bricks are protected by default. It is a UUID of version 8, where other volumes
 // have version 4. The id carries the default because every release stores it unchanged. An option in the command that

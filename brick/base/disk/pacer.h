@@ -79,6 +79,8 @@ class Pacer {
 
   // The most urgent first.
   std::vector<Progress> jobs() const;
+  // The number of mounts' requests that have begun.
+  uint64_t mount_requests() const { return requests_begun_.load(std::memory_order_relaxed); }
 
  private:
   bool has_to_yield(JobKind kind, int64_t now_us) REQUIRES(mutex_);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/base/status/mirror.h"
 #include "brick/base/status/record.h"
 #include "brick/base/status/replica_words.h"
 
@@ -207,9 +208,10 @@ struct Snapshots {
   uint64_t deleting = 0;           // deleted snapshots whose room is still to be freed
   uint64_t incomplete = 0;         // the highest number that was begun and is undecided; 0: none
   int64_t incomplete_since = 0;
-  int64_t scheduled_since = 0;  // when this process first met the present schedule; 0: there is none
-  std::string error{};          // why deleted snapshots are not freed, or the list cannot be read
-  VOLDFS_FIELDS(list, bytes, inodes, deleting, incomplete, incomplete_since, scheduled_since, error);
+  int64_t scheduled_since = 0;      // when this process first met the present schedule; 0: there is none
+  std::string error{};              // why deleted snapshots are not freed, or the list cannot be read
+  Optional<Mirroring> mirroring{};  // none: the volume has never had a mirror, or been one
+  VOLDFS_FIELDS(list, bytes, inodes, deleting, incomplete, incomplete_since, scheduled_since, error, mirroring);
 };
 
 struct Brick {

@@ -89,6 +89,9 @@ Result<void> answer_snapshot_query(Call& call, const SnapshotView& view, wire::S
     case kNextData:
       return view.next_data(subject, body.offset).map([&](uint64_t at) { call.reply.set_body(wire::OffsetReply{at}); });
     case kList:
+    case kHashes:
+    case kBatch:
+    case kNextNumber:
     case kOpenNames: break;
   }
   return fail(EINVAL);

@@ -118,6 +118,7 @@ void Layers::publish(LayerSet set) {
   checked_ = {};
   set_ = std::make_shared<const LayerSet>(std::move(set));
   is_keeping_ = !set_->active().empty();
+  is_mirror_ = set_->list.mirroring.is_read_only;
 }
 
 Result<void> Layers::save(const SnapshotList& list) const {

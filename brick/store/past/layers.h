@@ -101,6 +101,8 @@ class Layers {
   // Returns whether changes have to save old versions, which is the case if LayerSet::active() is not empty. It takes
   // no lock.
   bool is_keeping() const { return is_keeping_; }
+  // Returns MirrorNote::is_read_only of the list. This takes no lock either.
+  bool is_mirror() const { return is_mirror_; }
 
   // Creates the directory `past`, the file with the list of snapshots and `past/tmp`, unless they already exist.
   Result<void> make_folder();
@@ -148,7 +150,7 @@ class Layers {
   std::shared_ptr<RecordIndex> index_ GUARDED_BY(mutex_);
   // The stamp at the last check() that found all layers of set_.
   FolderStamp checked_ GUARDED_BY(mutex_){};
-  std::atomic<bool> is_keeping_ = false;
+  std::atomic<bool> is_keeping_ = false, is_mirror_ = false;
 };
 
 }  // namespace voldfs::store::past

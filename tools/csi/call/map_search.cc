@@ -8,7 +8,7 @@
 #include "brick/base/mutex.h"
 #include "brick/base/text/user_text.h"
 #include "brick/client/connection.h"
-#include "fuse/options/mount_source.h"
+#include "dht/subvolume/ask_servers.h"
 
 namespace voldfs::csi {
 namespace {
@@ -32,7 +32,7 @@ bool is_refused_by_voldmgmt(const Credentials& credentials, const std::string& s
 struct MapSearch {
   void ask(const Credentials& credentials, const std::string& server) {
     bool met_others = false;
-    auto map = fuse::ask_servers({server}, credentials.volume, credentials.port, credentials.secret, met_others);
+    auto map = dht::ask_servers({server}, credentials.volume, credentials.port, credentials.secret, met_others);
     const bool refuses = !map && is_refused_by_voldmgmt(credentials, server);
     const MutexLock lock(mutex);
     if (!map) errors.push_back(std::move(map.error()));

@@ -217,15 +217,16 @@ std::vector<ReplicaEntry> BrickDirectory::replicas() const {
   return own != nullptr ? own->replicas : std::vector<ReplicaEntry>();
 }
 
-// An older voldbrick would serve what movers hold, and ignore quotas and snapshots.
+// An older voldbrick would serve what movers hold, ignore quotas and snapshots, and let mounts write to a mirror.
 Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
   Identity raised = identity_;
   raised.has_moves |= next.moves.are_on;
   raised.has_quotas |= next.quotas->enabled;
   raised.has_nested_quotas |= next.quotas->nests;
   raised.has_snapshots |= kHasSnapshotsOption.in(next.options);
+  raised.may_be_mirror |= kMirrorOption.in(next.options);
   const auto features = [](Identity& of) {
-    return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas, of.has_snapshots);
+    return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas, of.has_snapshots, of.may_be_mirror);
   };
   if (features(raised) == features(identity_)) return {};
   const auto written = write_identity(dot_.get(), raised);

@@ -8,7 +8,7 @@
 
 // Lists of servers in a mount's source and options. The results are names, or addresses as canonical_host() writes
 // them.
-namespace voldfs::fuse {
+namespace voldfs {
 
 // SERVER[,SERVER...]. An IPv6 address may be in brackets.
 Explained<std::vector<std::string>> parse_servers(std::string_view text);
@@ -17,4 +17,4 @@ Explained<std::vector<std::string>> parse_servers(std::string_view text);
 // separate servers too.
 Explained<std::vector<std::string>> parse_backup_servers(std::string_view text);
 
-}  // namespace voldfs::fuse
+}  // namespace voldfs

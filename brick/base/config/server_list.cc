@@ -1,9 +1,9 @@
-#include "fuse/options/server_list.h"
+#include "brick/base/config/server_list.h"
 
 #include "brick/base/host.h"
 #include "brick/base/text/user_text.h"
 
-namespace voldfs::fuse {
+namespace voldfs {
 namespace {
 
 // Splits at each separator outside of brackets, and trims the parts. Keeps empty ones.
@@ -56,4 +56,4 @@ Explained<std::vector<std::string>> parse_backup_servers(std::string_view text) 
   return servers;
 }
 
-}  // namespace voldfs::fuse
+}  // namespace voldfs
