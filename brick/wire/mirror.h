@@ -59,6 +59,6 @@ struct FollowReport {
 static_assert(sizeof(FollowReport) == 16);
 inline constexpr size_t kFollowErrorMax = 200;
 // The list of snapshots has a fixed size on disk, which bounds both of these.
-inline constexpr size_t kFollowersMax = 16, kMirrorTextMax = 16 << 10;
+inline constexpr size_t kFollowersMax = 16, kMirrorTextMax = 18 << 10;
 
 }  // namespace voldfs::wire

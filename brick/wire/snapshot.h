@@ -31,7 +31,8 @@ enum class SnapshotQuery : uint32_t {
   kOpenNames = 9,
 
   // The remaining queries serve mirrors (mirror.h), and a brick of release 0.4.0 refuses them.
-  kHashes = 10,  // the object, offset, size; data: a u64 seed -> data: the u64 hash_block() of each block
+  // the object, offset, size; data: a u64 seed -> data: the u64 hash_block() of each block, or nothing for a hole
+  kHashes = 10,
   // data: a BatchedQuery each -> BatchReply; data: a BatchedAnswer for each of the first few, which may be none. It
   // needs no snapshot, and cannot contain kOpenNames or another batch.
   kBatch = 11,
@@ -130,6 +131,7 @@ enum class SnapshotStep : uint32_t {
   kFollow = 18,
   // data: a list with the next version of MirrorNote -> data: the brick's list. EAGAIN: that version exists.
   kSetMirror = 19,
+  kSyncFiles = 20,  // Makes everything on the brick durable, as syncfs(2) does.
 };
 
 inline constexpr uint32_t kRemovedFilesMax = 128;

@@ -6,9 +6,9 @@
 #include <array>
 #include <cstring>
 
-#include "brick/wire/statx.h"
 #include "dht/components.h"
 #include "dht/names/brick_sync.h"
+#include "dht/restore/attribute_writer.h"
 #include "dht/restore/restore_job.h"
 
 namespace voldfs::dht {
@@ -161,44 +161,10 @@ class DataWriter {
   bool has_changed_ = false;
 };
 
-// Gives `node` the extended attributes of `object`. Returns true if it has changed any.
-Result<bool> write_xattrs(const RestoreJob& job, const SnapshotObject& object, const NodePtr& node) {
-  const auto wanted = job.pair.older.xattrs(object, kAsRoot);
-  if (!wanted) return fail(wanted.error());
-  const auto list = job.volume.listxattr(node, kAsRoot);
-  if (!list) return fail(list.error());
-  const std::vector<std::string_view> names = wire::split_texts(*list);
-  bool has_changed = false;
-  for (const std::string_view name : names) {
-    if (wanted->contains(name)) continue;
-    if (auto removed = job.volume.removexattr(node, name, kAsRoot); !removed) return fail(removed.error());
-    has_changed = true;
-  }
-  for (const auto& [name, value] : *wanted) {
-    if (std::ranges::count(names, name) != 0 && job.volume.getxattr(node, name, kAsRoot) == value) continue;
-    if (auto set = job.volume.setxattr(node, name, value, 0, kAsRoot); !set) return fail(set.error());
-    has_changed = true;
-  }
-  return has_changed;
-}
-
-// Sets the owner, the extended attributes, and then the mode and timestamps. The order matters, because changing the
-// owner clears capabilities and set-id bits, and setting an ACL changes the mode. Only what differs is set, because the
-// brick saves the old state before every change. If `is_stale` is true, the mode and the timestamps in `live` may be
-// out of date, so they are always set.
-Result<void> write_attributes(const RestoreJob& job, const SnapshotObject& object, const Entry& live, bool is_stale) {
-  const auto set = [&](uint32_t valid) {
-    return job.volume.setattr(live.node, nullptr, object.attr, valid, kAsRoot).map([](const Entry&) {});
-  };
-  const wire::Attr &wanted = object.attr, &has = live.attr;
-  const bool changes_owner = has.uid != wanted.uid || has.gid != wanted.gid;
-  if (changes_owner)
-    if (auto owned = set(wire::kSetOwners); !owned) return owned;
-  const auto changed_xattrs = write_xattrs(job, object, live.node);
-  if (!changed_xattrs) return fail(changed_xattrs.error());
-  if (is_stale || changes_owner || *changed_xattrs || has.mode != wanted.mode || !have_same_mtime(has, wanted))
-    return set(wire::kSetAtime | wire::kSetMtime | (object.type == wire::ObjectType::kSymlink ? 0 : wire::kSetMode));
-  return has.atime != wanted.atime || has.atime_ns != wanted.atime_ns ? set(wire::kSetAtime) : Result<void>();
+Result<void> restore_attributes(const RestoreJob& job, const SnapshotObject& object, const Entry& live, bool is_stale) {
+  return job.pair.older.xattrs(object, kAsRoot).and_then([&](const SnapshotXattrs& xattrs) {
+    return write_attributes(job.volume, object, xattrs, live, is_stale);
+  });
 }
 
 // Opens the retained inode of a deleted file, which has no name yet. Fails with ENOENT if no brick retains the inode,
@@ -298,9 +264,9 @@ Result<NodePtr> recreate_object(const RestoreJob& job, const SnapshotObject& obj
 
 Result<void> overwrite_object(const RestoreJob& job, const SnapshotObject& object, const Entry& live,
                               const OpenFilePtr& file) {
-  if (!file) return write_attributes(job, object, live, /*is_stale=*/true);
+  if (!file) return restore_attributes(job, object, live, /*is_stale=*/true);
   DataWriter writer(job, object, live, file);
-  return writer.write().and_then([&] { return write_attributes(job, object, live, writer.has_changed()); });
+  return writer.write().and_then([&] { return restore_attributes(job, object, live, writer.has_changed()); });
 }
 
 }  // namespace voldfs::dht

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
@@ -136,6 +137,21 @@ Result<void> report_quota_changes(const RestoreJob& job);
 // Changes the live volume to match the older tree, and syncs all bricks. After an error the tree is partly restored,
 // and another restore can finish the work.
 Explained<void> write_older_tree(const RestoreJob& job);
+
+// An error, and the path in the volume at which it has occurred.
+struct PathError {
+  Error error{};
+  std::string path{};
+};
+template <class T>
+using PathResult = tl::expected<T, PathError>;
+
+// Creates an object like `object` as `name` in the live directory `dir`, and returns its node.
+using CreateObject =
+    std::function<Result<NodePtr>(const SnapshotObject& object, const NodePtr& dir, const std::string& name)>;
+// Like write_older_tree(), but it only removes, renames, links and creates names, and does not sync. This is for a
+// mirror, which writes data and attributes itself. It does not use `job.pair`.
+PathResult<void> write_older_names(const RestoreJob& job, const CreateObject& create);
 
 // Writing single objects (object_writer.cc). In both functions, `object` belongs to the older snapshot.
 

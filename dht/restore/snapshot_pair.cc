@@ -29,15 +29,17 @@ Result<void> read_change_pages(const SnapshotPair& pair, SubvolumeId brick, wire
   }
 }
 
-Result<void> add_changed_ids(SnapshotPair& pair, SubvolumeId brick) {
+Result<std::vector<Id>> changed_ids_of(const SnapshotPair& pair, SubvolumeId brick, size_t ids_max) {
+  std::vector<Id> all;
   wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kChanges, .until = pair.newer.snapshot().number};
-  return read_change_pages(pair, brick, body, {}, [&](std::span<const std::byte> page) -> Result<void> {
+  const auto read = read_change_pages(pair, brick, body, {}, [&](std::span<const std::byte> page) -> Result<void> {
     const auto ids = wire::parse_array<Id>(page);
     if (!ids) return fail(ids.error());
-    for (const Id& id : *ids) pair.changed[id].push_back(brick);
+    all.insert(all.end(), ids->begin(), ids->end());
     body.object.id = ids->back();
-    return {};
+    return all.size() > ids_max ? fail(E2BIG) : Result<void>();
   });
+  return read.map([&] { return std::move(all); });
 }
 
 // Returns the id that each entry of `dir` refers to. The id is null if the brick cannot determine it.
@@ -92,10 +94,20 @@ Explained<SnapshotPair> SnapshotPair::open(Volume& volume, const Snapshot& older
   }
   Components& parts = volume.components();
   SnapshotPair pair{{parts.topology, parts.rpc, found->list, older}, {parts.topology, parts.rpc, found->list, newer}};
-  if (older.number == newer.number) return pair;
-  for (const SubvolumeId brick : pair.newer.bricks())
-    if (auto added = add_changed_ids(pair, brick); !added) return explain(pair.describe(added.error()));
+  if (auto loaded = pair.load_changed(SIZE_MAX); !loaded) return explain(pair.describe(loaded.error()));
   return pair;
+}
+
+Result<void> SnapshotPair::load_changed(size_t ids_max) {
+  if (older.snapshot().number == newer.snapshot().number) return {};
+  const std::vector<SubvolumeId> bricks = newer.bricks();
+  const auto lists = older.read_all(bricks, [&](SubvolumeId brick) { return changed_ids_of(*this, brick, ids_max); });
+  if (!lists) return fail(lists.error());
+  for (size_t i = 0; i < bricks.size(); ++i) {
+    for (const Id& id : (*lists)[i]) changed[id].push_back(bricks[i]);
+    if (changed.size() > ids_max) return fail(E2BIG);
+  }
+  return {};
 }
 
 std::string errno_message(Error error) { return std::generic_category().message(error.is_errno() ? error.code : EIO); }
@@ -121,17 +133,20 @@ Result<std::vector<std::string>> SnapshotPair::changed_names(const SnapshotObjec
   if (before.record.epoch != after.record.epoch) return compare_listings(*this, before, after, steps);
   const auto bricks = changed.find(before.id());
   if (bricks == changed.end()) return std::vector<std::string>();
-  std::set<std::string> names;
-  for (const SubvolumeId brick : bricks->second) {
+  const auto lists = older.read_all(bricks->second, [&](SubvolumeId brick) {
+    std::vector<std::string> list;
     wire::SnapshotReadBody body{
         .query = wire::SnapshotQuery::kNames, .until = newer.snapshot().number, .dir = before.id()};
     std::string last;
     const auto read = read_change_pages(*this, brick, body, last, [&](std::span<const std::byte> page) {
-      for (const std::string_view name : wire::split_texts(page)) last = *names.emplace(name).first;
+      for (const std::string_view name : wire::split_texts(page)) last = list.emplace_back(name);
       return Result<void>();
     });
-    if (!read) return fail(read.error());
-  }
+    return read.map([&] { return std::move(list); });
+  });
+  if (!lists) return fail(lists.error());
+  std::set<std::string> names;
+  for (const auto& list : *lists) names.insert(list.begin(), list.end());
   return std::vector(names.begin(), names.end());
 }
 

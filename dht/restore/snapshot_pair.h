@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -26,10 +27,9 @@ struct ProgressCounter {
   uint64_t done = 0, total = 0;
 
   // Counts `steps` as done, and reports the progress. Fails with ECANCELED if the operation is to stop. Long loops call
-  // advance(0) just to check for that.
+  // advance(0) just to check for that, which the threads of SnapshotReader::for_all() may do as well.
   Result<void> advance(uint64_t steps = 1) {
-    done += steps;
-    if (done > total) total = done;
+    if (steps != 0) done += steps, total = std::max(total, done);
     return on_progress(*this) ? Result<void>() : fail(ECANCELED);
   }
 };
@@ -58,6 +58,8 @@ struct SnapshotPair {
   // Creates the readers, and loads `changed` from the bricks. Fails if `older` is newer than `newer`, if either
   // snapshot is deleted or broken (some of its records are lost), or if a brick does not respond.
   static Explained<SnapshotPair> open(Volume& volume, const Snapshot& older, const Snapshot& newer);
+  // Loads `changed`, for a caller that has created the readers itself. Fails with E2BIG beyond `ids_max` ids.
+  Result<void> load_changed(size_t ids_max);
 
   // Returns the sorted names in one directory that may differ between the snapshots. `before` and `after` are that
   // directory in the older and in the newer snapshot. If a rebalance has changed the directory's layout (the assignment

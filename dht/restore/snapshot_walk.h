@@ -23,6 +23,11 @@ using MaybeObject = std::optional<SnapshotObject>;
 // incomplete because a brick did not respond (SnapshotObject::is_partial) becomes EIO.
 Result<MaybeObject> complete_or_none(Result<SnapshotObject> object);
 
+// Looks up `names` in `dir`, and calls `take` for the object behind each one that exists, in the same order. It stops
+// at the first error of `take`, and returns that error.
+Result<void> for_each_named(const SnapshotReader& reader, const SnapshotObject& dir, std::span<const std::string> names,
+                            const std::function<Result<void>(const SnapshotObject&)>& take);
+
 // Calls `take` for the object behind each entry of `dir`, in the order of the names. It does not descend into
 // subdirectories. It stops at the first error of `take`, and returns that error.
 Result<void> for_each_child(const SnapshotReader& reader, const SnapshotObject& dir, ProgressCounter& steps,

@@ -31,12 +31,19 @@ std::vector<CounterpartCandidate> counterpart_candidates(const ChangedTrees& tre
   return candidates;
 }
 
-Result<void> choose_counterpart(const SnapshotPair& pair, const SnapshotObject& object,
+// A symbolic link or a device cannot be changed into another one.
+bool cannot_become(const SnapshotObject& has, const SnapshotObject& wanted) {
+  return has.id() != wanted.id() && !wanted.is_directory() && wanted.type != wire::ObjectType::kFile;
+}
+
+// `pair` is null if no objects are to be compared.
+Result<void> choose_counterpart(const SnapshotPair* pair, const SnapshotObject& object,
                                 const std::vector<CounterpartCandidate>& candidates, TreeMatch& match,
                                 ProgressCounter& steps) {
   for (const auto& [counterpart, may_differ] : candidates) {
     if (match.matched.contains(counterpart->id())) continue;
-    const auto differs = pair.differ(object, *counterpart, steps);
+    const auto differs =
+        pair != nullptr ? pair->differ(object, *counterpart, steps) : cannot_become(*counterpart, object);
     if (!differs) return fail(differs.error());
     if (*differs && !may_differ) continue;
     match.counterparts.emplace(object.id(), counterpart->id());
@@ -49,15 +56,7 @@ Result<void> choose_counterpart(const SnapshotPair& pair, const SnapshotObject& 
   return {};
 }
 
-}  // namespace
-
-std::optional<TreeName> TreeMatch::in_newer(const TreeName& name) const {
-  if (name.dir.is_none()) return name;
-  const auto counterpart = counterparts.find(name.dir);
-  return counterpart == counterparts.end() ? std::nullopt : std::optional(TreeName{counterpart->second, name.name});
-}
-
-Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& trees, ProgressCounter& steps) {
+Result<TreeMatch> pair_objects(const SnapshotPair* pair, const ChangedTrees& trees, ProgressCounter& steps) {
   if (trees.older.has_ambiguous_id(trees.newer)) return fail(ENOTUNIQ);
   const std::vector<TreeName> names = trees.older.top_down();
   TreeMatch match{.extra = trees.newer.top_down()};
@@ -85,6 +84,22 @@ Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& tree
   }
   std::erase_if(match.extra, [&](const TreeName& name) { return kept.contains(name); });
   return match;
+}
+
+}  // namespace
+
+std::optional<TreeName> TreeMatch::in_newer(const TreeName& name) const {
+  if (name.dir.is_none()) return name;
+  const auto counterpart = counterparts.find(name.dir);
+  return counterpart == counterparts.end() ? std::nullopt : std::optional(TreeName{counterpart->second, name.name});
+}
+
+Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& trees, ProgressCounter& steps) {
+  return pair_objects(&pair, trees, steps);
+}
+
+Result<TreeMatch> match_names(const ChangedTrees& trees, ProgressCounter& steps) {
+  return pair_objects(nullptr, trees, steps);
 }
 
 }  // namespace voldfs::dht

@@ -51,5 +51,8 @@ struct TreeMatch {
 // attributes and file data from the snapshots. It fails with ENOTUNIQ if objects of different types share an id, with
 // ECANCELED if the callback of `steps` asks it to stop, or with an error of SnapshotReader.
 Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& trees, ProgressCounter& steps);
+// The same without reading anything: no pair counts as different, so `modified` stays empty. The caller has to compare
+// all pairs itself.
+Result<TreeMatch> match_names(const ChangedTrees& trees, ProgressCounter& steps);
 
 }  // namespace voldfs::dht

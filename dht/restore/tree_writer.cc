@@ -18,19 +18,16 @@ namespace {
 
 class TreeWriter {
  public:
-  explicit TreeWriter(const RestoreJob& job) : job_(job) {}
+  TreeWriter(const RestoreJob& job, CreateObject create) : job_(job), create_(std::move(create)) {}
 
-  Explained<void> write() {
-    job_.steps.total = match_.extra.size() + match_.modified.size() + match_.missing.size();
-    // Removals come first, to free space.
-    for (const auto phase :
-         {&TreeWriter::add_marker, &TreeWriter::remove_extra, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
-          &TreeWriter::remove_marker, &TreeWriter::remove_deferred, &TreeWriter::finish_directories})
-      if (auto done = (this->*phase)(); !done) return done;
-    Components& parts = job_.volume.components();
-    if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
-      return explain(fmt::format("Cannot sync the bricks: {}.", errno_message(synced.error())));
-    return {};
+  // Removals come first, to free space.
+  PathResult<void> write_all() {
+    return run({&TreeWriter::add_marker, &TreeWriter::remove_extra, &TreeWriter::rewrite_files,
+                &TreeWriter::add_missing, &TreeWriter::remove_marker, &TreeWriter::remove_deferred,
+                &TreeWriter::finish_directories});
+  }
+  PathResult<void> write_names() {
+    return run({&TreeWriter::remove_extra, &TreeWriter::add_missing, &TreeWriter::remove_deferred});
   }
 
  private:
@@ -41,16 +38,17 @@ class TreeWriter {
     bool is_used = false;
   };
 
-  // Counts a successful step, or returns the error message for a failed one.
-  Explained<void> finish_step(Result<void> step, const PartialTree& tree, const TreeName& name) {
+  PathResult<void> run(std::initializer_list<PathResult<void> (TreeWriter::*)()> phases) {
+    job_.steps.total = match_.extra.size() + match_.modified.size() + match_.missing.size();
+    for (const auto phase : phases)
+      if (auto done = (this->*phase)(); !done) return done;
+    return {};
+  }
+
+  // Counts a successful step, or adds the path to the error of a failed one.
+  PathResult<void> finish_step(Result<void> step, const PartialTree& tree, const TreeName& name) {
     if (step) step = job_.steps.advance();
-    if (step) return {};
-    const int code = step.error().code;
-    if (code == ECANCELED) return explain("The restore was interrupted.");
-    const std::string cause = code == ESTALE  ? "it was changed during the restore, or a snapshot was deleted"
-                              : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
-                                              : errno_message(step.error());
-    return explain(fmt::format("Cannot restore {}: {}.", tree.path_of(name), cause));
+    return step.map_error([&](Error error) { return PathError{error, tree.path_of(name)}; });
   }
 
   static std::string temporary_name() { return std::string(kTemporaryPrefix) + Id::random().hex(); }
@@ -66,7 +64,7 @@ class TreeWriter {
 
   // On a volume with quotas, this creates an empty marker file that exists for as long as the usage may grow. If the
   // restore is interrupted, the next one finds the marker and skips the quota check.
-  Explained<void> add_marker() {
+  PathResult<void> add_marker() {
     const auto place = job_.volume.map()->quotas.limits.empty() ? std::nullopt : place_for_marker();
     if (!place) return {};
     const TreeName marker{place->dir, temporary_name()};
@@ -79,15 +77,15 @@ class TreeWriter {
     return finish_step(fail(made.error()), newer_, marker);
   }
 
-  Explained<void> remove_marker() {
+  PathResult<void> remove_marker() {
     if (!marker_) return {};
     const auto removed = directory(marker_->dir).and_then([&](const NodePtr& dir) {
       return job_.volume.unlink(dir, marker_->name, kAsRoot);
     });
-    return removed || removed.error().code == ENOENT ? Explained<void>() : finish_step(removed, newer_, *marker_);
+    return removed || removed.error().code == ENOENT ? PathResult<void>() : finish_step(removed, newer_, *marker_);
   }
 
-  Explained<void> remove_extra() {
+  PathResult<void> remove_extra() {
     std::unordered_set<Id> dirs_with_deferred;
     for (auto name = match_.extra.rbegin(); name != match_.extra.rend(); ++name) {
       const SnapshotObject& object = newer_.at(*name);
@@ -104,7 +102,7 @@ class TreeWriter {
   }
 
   // Files that shrink are rewritten first, to free space for those that grow.
-  Explained<void> rewrite_files() {
+  PathResult<void> rewrite_files() {
     std::vector<Id> ids = match_.modified;
     std::stable_partition(ids.begin(), ids.end(), [&](const Id& id) {
       return older_.at(id).attr.blocks < newer_.at(counterparts_.at(id)).attr.blocks;
@@ -115,7 +113,7 @@ class TreeWriter {
   }
 
   // Names are added from the top down, so that no directory is moved into itself.
-  Explained<void> add_missing() {
+  PathResult<void> add_missing() {
     for (const TreeName& name : match_.missing) {
       if (auto done = finish_step(add(name), older_, name); !done) return done;
       ++job_.report.names_restored;
@@ -123,7 +121,7 @@ class TreeWriter {
     return {};
   }
 
-  Explained<void> remove_deferred() {
+  PathResult<void> remove_deferred() {
     for (const DeferredRemoval& removal : deferred_) {
       const auto removed = removal.is_used ? Result<void>() : remove(removal.current, newer_.at(removal.original));
       if (auto done = finish_step(removed, newer_, removal.original); !done) return done;
@@ -133,7 +131,7 @@ class TreeWriter {
 
   // Sets the attributes of directories from the bottom up, so that users can enter a new directory only after
   // everything in it has the right permissions.
-  Explained<void> finish_directories() {
+  PathResult<void> finish_directories() {
     for (const Id& id : match_.mtime_changed) unfinished_.insert(counterparts_.at(id));
     std::vector<TreeName> names = older_.top_down();
     std::erase_if(names,
@@ -210,7 +208,7 @@ class TreeWriter {
     if (!dir) return fail(dir.error());
     const auto counterpart = counterparts_.find(object.id());
     if (counterpart == counterparts_.end())
-      return recreate_object(job_, object, *dir, place.name).map([&](const NodePtr& made) {
+      return create_(object, *dir, place.name).map([&](const NodePtr& made) {
         counterparts_.emplace(object.id(), made->id());
         note_place(made->id(), object, place);
         if (object.is_directory()) directories_.emplace(made->id(), made);
@@ -271,6 +269,7 @@ class TreeWriter {
   }
 
   const RestoreJob& job_;
+  const CreateObject create_;
   const TreeMatch& match_ = job_.match;
   const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
   // Also maps each object that has been recreated to its new id.
@@ -290,8 +289,31 @@ class TreeWriter {
   std::unordered_set<Id> unfinished_;
 };
 
+std::string describe_failed_step(const PathError& failure) {
+  const int code = failure.error.code;
+  if (code == ECANCELED) return "The restore was interrupted.";
+  const std::string cause = code == ESTALE  ? "it was changed during the restore, or a snapshot was deleted"
+                            : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
+                                            : errno_message(failure.error);
+  return fmt::format("Cannot restore {}: {}.", failure.path, cause);
+}
+
 }  // namespace
 
-Explained<void> write_older_tree(const RestoreJob& job) { return TreeWriter(job).write(); }
+Explained<void> write_older_tree(const RestoreJob& job) {
+  const auto recreate = [&](const SnapshotObject& object, const NodePtr& dir, const std::string& name) {
+    return recreate_object(job, object, dir, name);
+  };
+  if (auto written = TreeWriter(job, recreate).write_all(); !written)
+    return explain(describe_failed_step(written.error()));
+  Components& parts = job.volume.components();
+  if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
+    return explain(fmt::format("Cannot sync the bricks: {}.", errno_message(synced.error())));
+  return {};
+}
+
+PathResult<void> write_older_names(const RestoreJob& job, const CreateObject& create) {
+  return TreeWriter(job, create).write_names();
+}
 
 }  // namespace voldfs::dht

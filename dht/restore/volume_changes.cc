@@ -1,3 +1,5 @@
+#include <algorithm>
+#include <array>
 #include <set>
 #include <utility>
 
@@ -7,8 +9,28 @@
 // still has no name then has one that is the same in both snapshots, and the second pass finds that name. This applies
 // to a file that was written, to a file that has gained or lost a hard link, and to the directories above all changed
 // objects.
+//
+// A mirror reads both snapshots across a long link. Each stage therefore reads many items with
+// SnapshotReader::for_all(), in const functions, and changes the trees only afterwards.
 namespace voldfs::dht {
 namespace {
+
+// How many items a stage reads before it adds them to the trees.
+constexpr size_t kItemsAtOnce = 2'048;
+
+// Reads `items` in portions, and passes each item and its value to `take`.
+template <class Item>
+Result<void> read_and_take(const SnapshotReader& reader, const std::vector<Item>& items, const auto& read,
+                           const auto& take) {
+  for (size_t begin = 0; begin < items.size(); begin += kItemsAtOnce) {
+    const auto some = std::span(items).subspan(begin, std::min(kItemsAtOnce, items.size() - begin));
+    auto values = reader.read_all(some, read);
+    if (!values) return fail(values.error());
+    for (size_t i = 0; i < some.size(); ++i)
+      if (Result<void> taken = take(some[i], std::move((*values)[i])); !taken) return taken;
+  }
+  return {};
+}
 
 class VolumeChanges {
  public:
@@ -16,17 +38,12 @@ class VolumeChanges {
       : pair_(pair), steps_(steps), other_links_(other_links) {}
 
   Result<ChangedTrees> find() && {
+    if (auto loaded = load_directories({kRootId}); !loaded) return fail(loaded.error());
     for (Side* side : {&older_, &newer_}) {
-      const auto root = side->directory(kRootId);
-      if (!root || !*root) return fail(root ? Error(EIO) : root.error());
-      side->tree.add({}, **root);
+      if (side->directory(kRootId) == nullptr) return fail(EIO);
+      side->tree.add({}, *side->directory(kRootId));
     }
-    steps_.total += pair_.changed.size();
-    for (const auto& [id, bricks] : pair_.changed) {
-      if (auto examined = examine(id, bricks); !examined) return fail(examined.error());
-      if (auto advanced = steps_.advance(); !advanced) return fail(advanced.error());
-    }
-    if (auto examined = examine_unrecorded(); !examined) return fail(examined.error());
+    if (auto examined = examine_changed(); !examined) return fail(examined.error());
     while (!unnamed_.empty())
       if (auto named = find_names(); !named) return fail(named.error());
     older_.tree.prune();
@@ -39,14 +56,9 @@ class VolumeChanges {
     explicit Side(const SnapshotReader& of) : reader(of) {}
 
     // Returns null if the snapshot does not contain the directory.
-    Result<const SnapshotObject*> directory(const Id& id) {
-      auto known = directories.find(id);
-      if (known == directories.end()) {
-        auto found = complete_or_none(reader.directory(id, kAsRoot));
-        if (!found) return fail(found.error());
-        known = directories.emplace(id, std::move(*found)).first;
-      }
-      const MaybeObject& dir = known->second;
+    // REQUIRES: load_directories() has loaded it.
+    const SnapshotObject* directory(const Id& id) const {
+      const MaybeObject& dir = directories.at(id);
       return dir ? &*dir : nullptr;
     }
 
@@ -55,75 +67,128 @@ class VolumeChanges {
     std::unordered_map<Id, MaybeObject> directories;
   };
 
-  Result<void> examine(const Id& id, const std::vector<SubvolumeId>& bricks) {
-    for (const Side* side : {&older_, &newer_}) {
-      const auto answer = stat_by_id(side->reader, id, bricks, side == &older_ ? pair_.newer.snapshot().number : 0);
-      if (!answer) return fail(answer.error());
-      const std::optional<StatById>& found = *answer;
-      if (!found) continue;
-      if (found->entry.type == wire::ObjectType::kDirectory) return examine_directory(id);
-      // A link count of 0 means that the file was deleted, so all of its names are among the changed names.
-      if (side == &older_ && found->entry.attr.nlink > 0) {
-        file_hints_[id] = {found->entry.parent, found->name};
+  // Entries of one directory, in the older snapshot and in the newer one.
+  using Children = std::array<std::vector<SnapshotObject>, 2>;
+
+  struct FoundById {
+    std::optional<StatById> object{};
+    bool is_older = false;
+  };
+
+  // What is known about a file that is in only one tree although it has further hard links.
+  struct OtherLink {
+    TreeName hint{};
+    // The file in the older and in the newer snapshot, if it needs no real name.
+    MaybeObject before{}, after{};
+  };
+
+  const Side& side_at(size_t index) const { return index == 0 ? older_ : newer_; }
+
+  Result<void> load_directories(const std::vector<Id>& ids) {
+    std::vector<std::pair<Side*, Id>> missing;
+    for (const Id& id : std::set(ids.begin(), ids.end()))
+      if (!older_.directories.contains(id)) missing.insert(missing.end(), {{&older_, id}, {&newer_, id}});
+    return read_and_take(
+        pair_.older, missing,
+        [](const auto& each) { return complete_or_none(each.first->reader.directory(each.second, kAsRoot)); },
+        [this](const auto& each, MaybeObject dir) {
+          each.first->directories.emplace(each.second, std::move(dir));
+          return steps_.advance(0);
+        });
+  }
+
+  Result<FoundById> find_by_id(const Id& id) const {
+    const std::vector<SubvolumeId>& bricks = pair_.changed.at(id);
+    const auto before = stat_by_id(pair_.older, id, bricks, pair_.newer.snapshot().number);
+    if (!before || *before) return before.map([](const auto& found) { return FoundById{found, true}; });
+    return stat_by_id(pair_.newer, id, bricks).map([](const auto& found) { return FoundById{found, false}; });
+  }
+
+  Result<void> examine_changed() {
+    std::vector<Id> ids, directories;
+    for (const auto& [id, bricks] : pair_.changed) ids.push_back(id);
+    steps_.total += ids.size();
+    const auto take = [&](const Id& id, const FoundById& found) {
+      const std::optional<StatById>& object = found.object;
+      if (object && object->entry.type == wire::ObjectType::kDirectory) {
+        directories.push_back(id);
+      } else if (object && found.is_older && object->entry.attr.nlink > 0) {
+        // A link count of 0 means that the file was deleted, so all of its names are among the changed names.
+        file_hints_[id] = {object->entry.parent, object->name};
         require_name(id);
       }
-      break;
+      return steps_.advance();
+    };
+    auto done = read_and_take(
+        pair_.older, ids, [this](const Id& id) { return find_by_id(id); }, take);
+    while (done && !directories.empty()) {
+      done = examine_directories(std::move(directories));
+      // A new directory may be located only on bricks that have no record of it, so it is found only through its name.
+      directories = std::exchange(named_directories_, {});
+      std::erase_if(directories, [this](const Id& id) { return older_.tree.find(id) && newer_.tree.find(id); });
     }
-    return {};
+    return done;
   }
 
-  // A new directory may be located only on bricks that have no record of it, so it is found only through its name.
-  Result<void> examine_unrecorded() {
-    while (!named_directories_.empty()) {
-      const Id id = named_directories_.back();
-      named_directories_.pop_back();
-      if (older_.tree.find(id) != nullptr && newer_.tree.find(id) != nullptr) continue;
-      if (auto examined = examine_directory(id); !examined) return examined;
-    }
-    return {};
+  Result<void> examine_directories(std::vector<Id> ids) {
+    std::erase_if(ids, [this](const Id& id) { return !examined_.insert(id).second; });
+    if (auto loaded = load_directories(ids); !loaded) return loaded;
+    return read_and_take(
+        pair_.older, ids, [this](const Id& id) { return changed_children(id); },
+        [this](const Id& id, const Children& children) {
+          if (older_.directory(id) != nullptr && newer_.directory(id) != nullptr) require_name(id);
+          return add(children);
+        });
   }
 
-  Result<void> examine_directory(const Id& id) {
-    if (!examined_.insert(id).second) return {};
-    const auto before = older_.directory(id), after = newer_.directory(id);
-    if (!before || !after) return fail(before ? after.error() : before.error());
-    if (*before && *after) {
-      require_name(id);
-      return pair_.changed_names(**before, **after, steps_).and_then([&](const auto& names) {
-        return add_names(id, names);
-      });
-    }
-    const SnapshotObject* only = *before ? *before : *after;
-    if (!only) return {};
-    Side& side = *before ? older_ : newer_;
-    return for_each_child(side.reader, *only, steps_, [&](const SnapshotObject& child) {
-      add(side, child);
-      return Result<void>();
+  Result<Children> changed_children(const Id& id) const {
+    const SnapshotObject *before = older_.directory(id), *after = newer_.directory(id);
+    if (before == nullptr || after == nullptr) return read_children(id, nullptr);
+    return pair_.changed_names(*before, *after, steps_).and_then([&](const std::vector<std::string>& names) {
+      return read_children(id, &names);
     });
   }
 
-  // Looks up the names in both snapshots, and adds those that exist to the trees.
-  Result<void> add_names(const Id& dir_id, const std::vector<std::string>& names) {
+  // Looks up the names in both snapshots. If `names` is null, it lists the directory.
+  Result<Children> read_children(const Id& id, const std::vector<std::string>* names) const {
+    Children children;
+    const auto read = pair_.older.for_all(children.size(), [&](size_t index) -> Result<void> {
+      const Side& side = side_at(index);
+      const SnapshotObject* const dir = side.directory(id);
+      if (dir == nullptr) return {};
+      const auto take = [&](const SnapshotObject& child) {
+        children.at(index).push_back(child);
+        return Result<void>();
+      };
+      return names != nullptr ? for_each_named(side.reader, *dir, *names, take)
+                              : for_each_child(side.reader, *dir, steps_, take);
+    });
+    return read.map([&] { return std::move(children); });
+  }
+
+  // Adds those of the names that exist to the trees. A name may be a wrong or incomplete hint.
+  Result<void> add_names(const std::vector<TreeName>& names) {
+    std::map<Id, std::vector<std::string>> by_directory;
+    for (const TreeName& name : names)
+      if (!name.dir.is_none() && wire::check_name(name.name)) by_directory[name.dir].push_back(name.name);
+    std::vector<Id> dirs;
+    for (const auto& [id, its_names] : by_directory) dirs.push_back(id);
+    if (auto loaded = load_directories(dirs); !loaded) return loaded;
+    return read_and_take(
+        pair_.older, dirs, [&](const Id& id) { return read_children(id, &by_directory.at(id)); },
+        [this](const Id& /*id*/, const Children& children) { return add(children); });
+  }
+
+  Result<void> add(const Children& children) {
     for (Side* side : {&older_, &newer_}) {
-      const auto dir = side->directory(dir_id);
-      if (!dir) return fail(dir.error());
-      if (!*dir) continue;
-      const auto resolved = side->reader.resolve(**dir, names, kAsRoot);
-      if (!resolved) return fail(resolved.error());
-      for (const SnapshotName& name : *resolved) {
-        const auto child = complete_or_none(side->reader.follow(**dir, name, kAsRoot));
-        if (!child) return fail(child.error());
-        if (const MaybeObject& object = *child) add(*side, *object);
+      for (const SnapshotObject& object : children.at(side == &older_ ? 0 : 1)) {
+        side->tree.add({object.dir, object.name}, object);
+        if (object.is_directory() && !examined_.contains(object.id())) named_directories_.push_back(object.id());
+        require_name(object.dir);
+        require_name(object.id());
       }
     }
     return steps_.advance(0);
-  }
-
-  void add(Side& side, const SnapshotObject& object) {
-    side.tree.add({object.dir, object.name}, object);
-    if (object.is_directory() && !examined_.contains(object.id())) named_directories_.push_back(object.id());
-    require_name(object.dir);
-    require_name(object.id());
   }
 
   void require_name(const Id& id) {
@@ -136,69 +201,79 @@ class VolumeChanges {
   }
 
   // Returns the probable directory and name of an object. Either may be missing or wrong.
-  Result<TreeName> hint_for(const Id& id) {
+  Result<TreeName> hint_for(const Id& id) const {
     if (const auto hint = file_hints_.find(id); hint != file_hints_.end()) return hint->second;
-    if (!older_.directories.contains(id)) return TreeName{};
-    const MaybeObject& dir = older_.directories.at(id);
-    if (!dir) return TreeName{};
-    const Id parent = dir->record.parent;
+    const SnapshotObject* const dir = older_.directories.contains(id) ? older_.directory(id) : nullptr;
+    if (dir == nullptr) return TreeName{};
     return stat_by_id(pair_.older, id, {dir->brick}).map([&](const std::optional<StatById>& found) {
-      return TreeName{parent, found ? found->name : ""};
+      return TreeName{dir->record.parent, found ? found->name : ""};
     });
   }
 
-  Result<void> try_hint(const TreeName& hint) {
-    if (hint.dir.is_none() || !wire::check_name(hint.name) || older_.tree.find(hint) != nullptr) return {};
-    return add_names(hint.dir, {hint.name});
-  }
-
-  // Handles a file that is in only one tree although it has further hard links. Its brick finds it in the other
-  // snapshot by its id.
-  Result<void> follow_link(const Id& id) {
+  // The file's brick finds it in the other snapshot by its id.
+  Result<OtherLink> follow_link(const Id& id) const {
     const SnapshotObject* const lost = older_.tree.find(id);
     const SnapshotObject* const known = lost != nullptr ? lost : newer_.tree.find(id);
-    if (known == nullptr) return {};
+    if (known == nullptr) return OtherLink{};
     SnapshotObject other = *known;
     auto answer = stat_by_id(pair_.older, id, {known->brick});
     if (const auto before = answer.value_or(std::nullopt); before && lost != nullptr) {
       // A brick of release 0.4.0 returns no handle.
-      if (before->entry.object.handle.size == 0) return {};
+      if (before->entry.object.handle.size == 0) return OtherLink{};
       other = {known->type, before->entry.object, known->brick};
       answer = stat_by_id(pair_.newer, id, {known->brick}, 0, other.ref.handle);
     }
     if (!answer) return fail(answer.error());
     const std::optional<StatById>& found = *answer;
-    if (!found || found->entry.type != known->type) return {};
+    if (!found || found->entry.type != known->type) return OtherLink{};
     other.attr = found->entry.attr;
     const SnapshotObject before = lost != nullptr ? *known : other, after = lost != nullptr ? other : *known;
     const auto needs_name = other_links_ == OtherLinks::kOneName ? true : pair_.differ(before, after, steps_);
     if (!needs_name) return fail(needs_name.error());
-    if (*needs_name) return try_hint({found->entry.parent, found->name});
-    const TreeName placeholder{kRootId, "/" + id.hex()};
-    older_.tree.add(placeholder, before);
-    newer_.tree.add(placeholder, after);
-    return {};
+    return *needs_name ? OtherLink{{found->entry.parent, found->name}} : OtherLink{{}, before, after};
+  }
+
+  // Tries the hints, and removes the objects that have a name afterwards from `ids`.
+  Result<void> try_hints(std::vector<TreeName> hints, std::vector<Id>& ids) {
+    std::erase_if(hints, [this](const TreeName& hint) { return older_.tree.find(hint) != nullptr; });
+    return add_names(hints).map([&] { std::erase_if(ids, [this](const Id& id) { return !lacks_name(id); }); });
+  }
+
+  Result<void> follow_links(std::vector<Id>& ids) {
+    std::vector<TreeName> hints;
+    const auto take = [&](const Id& id, const OtherLink& link) {
+      hints.push_back(link.hint);
+      if (link.before && link.after) {
+        const TreeName placeholder{kRootId, "/" + id.hex()};
+        older_.tree.add(placeholder, *link.before);
+        newer_.tree.add(placeholder, *link.after);
+      }
+      return steps_.advance(0);
+    };
+    const auto followed = read_and_take(
+        pair_.older, ids, [this](const Id& id) { return follow_link(id); }, take);
+    return followed.and_then([&] { return try_hints(std::move(hints), ids); });
   }
 
   // Finds a name for each object in unnamed_. It tries the hinted names first, then searches the hinted directories,
   // and finally the whole volume.
   Result<void> find_names() {
+    std::unordered_map<Id, Id> hinted_directories;
     std::unordered_set<Id> sought;
-    std::set<Id> hinted;
     while (!unnamed_.empty()) {
-      const Id id = unnamed_.back();
-      unnamed_.pop_back();
-      if (!lacks_name(id)) continue;
-      const auto hint = hint_for(id);
-      if (!hint) return fail(hint.error());
-      auto tried = try_hint(*hint);
-      if (tried && lacks_name(id)) tried = follow_link(id);
-      if (!tried) return tried;
-      if (!lacks_name(id)) continue;
-      sought.insert(id);
-      if (!hint->dir.is_none()) hinted.insert(hint->dir);
+      std::vector<Id> ids = std::exchange(unnamed_, {});
+      std::erase_if(ids, [this](const Id& id) { return !lacks_name(id); });
+      auto hints = pair_.older.read_all(ids, [this](const Id& id) { return hint_for(id); });
+      if (!hints) return fail(hints.error());
+      for (size_t i = 0; i < ids.size(); ++i) hinted_directories[ids[i]] = (*hints)[i].dir;
+      if (auto tried = try_hints(std::move(*hints), ids).and_then([&] { return follow_links(ids); }); !tried)
+        return tried;
+      sought.insert(ids.begin(), ids.end());
     }
     std::erase_if(sought, [&](const Id& id) { return !lacks_name(id); });
+    std::set<Id> hinted;
+    for (const Id& id : sought) hinted.insert(hinted_directories.at(id));
+    hinted.erase(Id{});
     for (const Id& dir : hinted)
       if (auto searched = search(dir, SearchDepth::kDirectory, sought); !searched) return searched;
     return search(kRootId, SearchDepth::kTree, sought);
@@ -207,9 +282,9 @@ class VolumeChanges {
   Result<void> search(const Id& top, SearchDepth depth, std::unordered_set<Id>& sought) {
     const auto found = search_names(pair_.older, top, depth, older_.tree, sought, steps_);
     if (!found) return fail(found.error());
-    for (const SnapshotObject& object : *found)
-      if (auto added = add_names(object.dir, {object.name}); !added) return added;
-    return {};
+    std::vector<TreeName> names;
+    for (const SnapshotObject& object : *found) names.push_back({object.dir, object.name});
+    return add_names(names);
   }
 
   const SnapshotPair& pair_;

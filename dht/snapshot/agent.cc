@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/base/status/mirror_note.h"
 #include "brick/base/status/status.h"
 #include "dht/snapshot/control.h"
 #include "dht/snapshot/control_calls.h"
@@ -19,6 +20,22 @@ namespace {
 constexpr int64_t kAbandonChecksPerTimeout = 10;
 // This timeout is short because the agent's other tasks wait in the meantime.
 constexpr int64_t kScheduledRetryTimeoutMs = 5'000;
+
+bool has_key(const VolumeMap& /*map*/, uint32_t /*number*/) { return true; }  // KEYS
+
+// Returns true if a mirror of this volume, or this volume as a mirror, would have to compare all files without the
+// snapshot. That includes the way back after a promotion.
+bool is_needed_by_mirror(const Snapshot& snapshot, const status::Mirroring& records, const VolumeMap& map) {
+  const auto is_recent = [](int64_t time_s) { return std::time(nullptr) - time_s < status::kMirrorSpareS; };
+  const status::Mirror& own = *records.mirror;
+  if ((snapshot.id == own.snapshot_id || snapshot.id == own.round->base) &&
+      (own.state != status::MirrorState::kPromoted || is_recent(own.state_since)))
+    return true;
+  return std::ranges::any_of(records.followers, [&](const status::Follower& each) {
+    return (snapshot.number == each.base || snapshot.number == each.goal) && is_recent(each.reported) &&
+           has_key(map, each.key);
+  });
+}
 
 }  // namespace
 
@@ -37,6 +54,7 @@ void SnapshotAgent::run() {
     refresh_map();
     if (map_) run_due_tasks(*map_);
     else volume_.reset();
+    if (!map_ && brick_.stop_mirror) brick_.stop_mirror();
   } while (thread_.wait(map_ ? options_.poll_interval_ms : options_.sync_interval_ms));
   volume_.reset();
   stop_limit_.note_ended();
@@ -60,7 +78,8 @@ void SnapshotAgent::refresh_map() {
 
 void SnapshotAgent::run_due_tasks(const VolumeMap& map) {
   const auto is_take_due = [this] {
-    return boottime_ms() >= next_take_ms_ && schedule_.is_due(list_, std::time(nullptr));
+    return boottime_ms() >= next_take_ms_ && !list_.mirroring.is_read_only &&
+           schedule_.is_due(list_, std::time(nullptr));
   };
   if (boottime_ms() < next_sync_ms_ && !is_take_due()) return;
   const bool is_authoritative = log_outcome("spread_list", sync_list(map));
@@ -71,6 +90,8 @@ void SnapshotAgent::run_due_tasks(const VolumeMap& map) {
     next_take_ms_ = std::max(next_take_ms_, next_sync_ms_);
     return;
   }
+  if (brick_.supervise_mirror) log_outcome("supervise_mirror", brick_.supervise_mirror(*volume_, list_));
+  if (list_.mirroring.is_read_only) log_outcome("expire_mirrored", expire_mirrored());
   if (is_take_due() && !log_outcome("run_schedule", take_scheduled()))
     next_take_ms_ = boottime_ms() + std::min(options_.retry_delay_ms, schedule_.rules.front().period_s * 1000);
   if (boottime_ms() >= next_abort_ms_) {
@@ -90,6 +111,12 @@ Explained<void> SnapshotAgent::sync_list(const VolumeMap& map) {
     volume_ = std::move(*opened);
   }
   return sync_snapshot_list(*volume_).map([this](const MergedSnapshotList& found) { list_ = found.list; });
+}
+
+Explained<void> SnapshotAgent::expire_mirrored() {
+  // A full list gets no new snapshot until a changed schedule or the end of a use lets one expire.
+  if (list_.next == expired_at_next_ && list_.snapshots.size() < kSnapshotsMax) return {};
+  return delete_expired(kSnapshotsMax).map([this] { expired_at_next_ = list_.next; });
 }
 
 Explained<void> SnapshotAgent::take_scheduled() {
@@ -119,6 +146,8 @@ Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   const std::vector<Snapshot>& all = found->list.snapshots;
   if (all.size() + 1 < kSnapshotsMax && std::ranges::any_of(all, is_recent_undo)) return {};
   std::vector<Snapshot> expired = schedule_.expired(found->list);
+  const status::Mirroring mirroring = mirroring_of(found->list);
+  std::erase_if(expired, [&](const Snapshot& each) { return is_needed_by_mirror(each, mirroring, *volume_->map()); });
   defer_snapshots_in_use(expired, all.size());
   for (const Snapshot& snapshot : expired) {
     if (count_max-- == 0 || thread_.stop_token().stop_requested()) break;

@@ -43,6 +43,7 @@ struct SnapshotAgentOptions {
 // Performs the background work for the snapshots of one volume. The agent has three tasks:
 //
 // - It takes the snapshots that the volume's schedule calls for, and deletes the scheduled snapshots that have expired.
+//   A mirror gets its snapshots from its source instead, and its schedule only expires them.
 // - It synchronizes the snapshot list. Every brick (a storage directory and the process that serves it) stores a copy
 //   of that list, and a brick that was offline has missed changes.
 // - It aborts attempts to take a snapshot that were abandoned halfway, for example because voldctl was killed. The
@@ -75,6 +76,10 @@ class SnapshotAgent {
     // Returns the servers' key, a secret that ordinary clients never receive. A client must authenticate with this key
     // to take or delete a snapshot. The result is empty if the brick does not have the key.
     std::function<std::vector<uint8_t>()> servers_key{};
+    // These two start and end the work of a mirror (see MirrorSupervisor), and may be empty. The active agent calls the
+    // first after each synchronization of the list, and an idle agent calls the second.
+    std::function<Explained<void>(Volume& volume, const SnapshotList& list)> supervise_mirror{};
+    std::function<void()> stop_mirror{};
   };
 
   SnapshotAgent(Brick brick, SnapshotAgentOptions options);
@@ -92,6 +97,8 @@ class SnapshotAgent {
   void run_due_tasks(const VolumeMap& map);
   // Connects to the bricks if necessary, synchronizes their snapshot lists, and stores the result in list_.
   Explained<void> sync_list(const VolumeMap& map);
+  // Deletes a mirror's expired snapshots if it has got a new one.
+  Explained<void> expire_mirrored();
   // Takes a scheduled snapshot, and then deletes the expired ones. If the volume already has the maximum number of
   // snapshots, it first deletes enough expired ones to allow a new one.
   Explained<void> take_scheduled();
@@ -122,6 +129,8 @@ class SnapshotAgent {
   std::unique_ptr<Volume> volume_;
   // The snapshot list as of the last synchronization.
   SnapshotList list_;
+  // The value of `list_.next` when expire_mirrored() last succeeded.
+  uint32_t expired_at_next_ = 0;
   // The earliest time at which each task may run again, on the clock of boottime_ms().
   int64_t next_sync_ms_ = 0, next_take_ms_ = 0, next_abort_ms_ = 0;
   // Maps the name of a task to the error of its last run, which is empty after a success.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "brick/base/text/user_text.h"
+#include "brick/wire/mirror.h"
 #include "dht/snapshot/control_calls.h"
 
 namespace voldfs::dht {
@@ -27,7 +28,7 @@ Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::Cli
   std::vector<uint8_t> secret = options.secret;
   VolumeOptions all;
   all.client = std::move(options);
-  all.client.client = wire::client_without_cache();
+  if (!wire::is_mirror_writer(all.client.client)) all.client.client = wire::client_without_cache();
   all.on_brick_down = client::OnBrickDown::kError;
   return Volume::open(std::move(map), std::move(secret), std::move(all), kControlOpenMs);
 }

@@ -27,7 +27,8 @@ namespace voldfs::dht {
 
 // Opens the volume as a client that caches nothing, and that fails instead of waiting for a brick that is offline.
 // `map` is the volume map (the volume's configuration). The client authenticates with `options.secret`. To do anything
-// other than read, that must be the servers' key, a secret that ordinary clients never receive.
+// other than read, that must be the servers' key, a secret that ordinary clients never receive. The client gets a new
+// id, unless `options.client` is that of a mirror's writer.
 Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::ClientOptions options);
 
 // The result of asking all bricks for their copies of the snapshot list.
@@ -54,6 +55,8 @@ struct NewSnapshot {
   int64_t retry_timeout_ms = 60'000;
   // A stop request cancels the remaining retries.
   std::stop_token stop{};
+  // A mirror gives its snapshots the ids that they have at the source. The null id selects a new one.
+  Id id{};
 };
 
 // Fails if the name is invalid or already exists in `list`, or if `list` has the maximum number of snapshots.

@@ -75,6 +75,8 @@ std::string ControlCalls::describe_error(const Answer& answer) const {
   const Error error = answer.status.error();
   if (!has_replied(answer) || !error.is_errno()) return brick + " does not respond.";
   if (!answer.reply.name2.empty()) return brick + ": " + answer.reply.name2;
+  if (error.code == EROFS)
+    return brick + " refuses the change, because the volume is a mirror or the disk is read-only.";
   if (error.code == ENOSYS) return brick + " runs a release that does not support snapshots. Upgrade and restart it.";
   return fmt::format("{}: {}.", brick, std::generic_category().message(error.code));
 }

@@ -91,7 +91,7 @@ class SnapshotAttempt {
  private:
   using Step = wire::SnapshotStep;
 
-  wire::SnapshotControlBody body(Step step) const { return {step, snapshot_.number, snapshot_.id}; }
+  wire::SnapshotControlBody body(Step step) const { return {step, snapshot_.number, attempt_}; }
 
   AttemptResult<void> check(const Answer& answer) const {
     if (answer.status) return {};
@@ -194,8 +194,10 @@ class SnapshotAttempt {
   const ControlCalls calls_{volume_};
   const std::vector<SubvolumeId> bricks_ = calls_.bricks();
   const SubvolumeId root_home_ = calls_.root_home();
-  // The id of the snapshot also identifies the attempt.
-  Snapshot snapshot_{.id = Id::random(), .is_scheduled = wanted_.is_scheduled, .last_ordinal = bricks_.back()};
+  const Id attempt_ = Id::random();
+  Snapshot snapshot_{.id = wanted_.id.is_none() ? attempt_ : wanted_.id,
+                     .is_scheduled = wanted_.is_scheduled,
+                     .last_ordinal = bricks_.back()};
   bool may_have_opened_ = false;
 };
 

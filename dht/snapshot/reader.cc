@@ -70,8 +70,20 @@ Result<SnapshotList> SnapshotReader::list_snapshots(Topology& topology, Rpc& rpc
   return merged;
 }
 
-SnapshotReader::SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList& list, Snapshot snapshot)
-    : topology_(topology), rpc_(rpc), snapshot_(std::move(snapshot)), is_broken_(list.is_broken(snapshot_.number)) {}
+SnapshotReader::SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList& list, Snapshot snapshot,
+                               QueryChannel* channel)
+    : topology_(topology),
+      rpc_(rpc),
+      snapshot_(std::move(snapshot)),
+      is_broken_(list.is_broken(snapshot_.number)),
+      channel_(channel) {}
+
+Result<void> SnapshotReader::for_all(size_t count, const LoopBody& body) const {
+  if (channel_ != nullptr) return channel_->for_all(count, body);
+  for (size_t index = 0; index < count; ++index)
+    if (auto done = body(index); !done) return done;
+  return {};
+}
 
 std::vector<SubvolumeId> SnapshotReader::bricks() const {
   // The snapshot may include bricks that this client's volume map does not have yet.
@@ -95,14 +107,27 @@ Result<wire::Reply> SnapshotReader::ask(SubvolumeId brick, wire::SnapshotReadBod
                                         std::span<std::byte> data_into) const {
   if (is_broken_) return fail(EIO);
   body.snapshot = snapshot_.number;
-  auto reply = rpc_.call(brick, wire::Request(wire::Op::kSnapshotRead, body, name, {}, data),
-                         with_outage_timeout(caller), nullptr, data_into);
+  auto reply = channel_ != nullptr ? channel_->ask(brick, body, name, data)
+                                   : rpc_.call(brick, wire::Request(wire::Op::kSnapshotRead, body, name, {}, data),
+                                               with_outage_timeout(caller), nullptr, data_into);
   if (!reply) return fail(translate_error(reply.error(), caller));
+  if (channel_ != nullptr && reply->data.size() <= data_into.size()) std::ranges::copy(reply->data, data_into.begin());
   return reply;
 }
 
 std::vector<Answer> SnapshotReader::ask_each(const std::vector<SubvolumeId>& ordinals, wire::SnapshotReadBody body,
                                              std::string_view name, const Caller& caller) const {
+  if (channel_ != nullptr) {
+    std::vector<Answer> answers(ordinals.size());
+    // The loop cannot fail, because each answer has its own status.
+    static_cast<void>(for_all(ordinals.size(), [&](size_t index) {
+      auto reply = ask(ordinals[index], body, name, caller);
+      answers[index] =
+          reply ? Answer{ordinals[index], {}, std::move(*reply)} : Answer{ordinals[index], fail(reply.error()), {}};
+      return Result<void>();
+    }));
+    return answers;
+  }
   body.snapshot = snapshot_.number;
   const auto make = [&](SubvolumeId) { return wire::Request(wire::Op::kSnapshotRead, body, name); };
   std::vector<Answer> answers = rpc_.ask(ordinals, make, with_outage_timeout(caller));
@@ -171,9 +196,10 @@ Result<SnapshotObject> SnapshotReader::directory(const Id& id, const Caller& cal
 
 Result<void> SnapshotReader::look_up_at(SubvolumeId brick, const Id& dir, std::span<SnapshotName* const> names,
                                         const Caller& caller) const {
-  while (!names.empty()) {
-    const auto batch = names.first(std::min<size_t>(names.size(), wire::kSnapshotLookupsMax));
-    names = names.subspan(batch.size());
+  const size_t batches = (names.size() + wire::kSnapshotLookupsMax - 1) / wire::kSnapshotLookupsMax;
+  return for_all(batches, [&](size_t index) -> Result<void> {
+    const auto rest = names.subspan(index * wire::kSnapshotLookupsMax);
+    const auto batch = rest.first(std::min<size_t>(rest.size(), wire::kSnapshotLookupsMax));
     std::vector<std::byte> texts;
     for (const SnapshotName* each : batch) wire::append_text(texts, each->name);
     const auto reply = ask(brick, {.query = wire::SnapshotQuery::kLookup, .dir = dir}, {}, caller, texts);
@@ -185,8 +211,8 @@ Result<void> SnapshotReader::look_up_at(SubvolumeId brick, const Id& dir, std::s
       batch[i]->authority = brick;
       batch[i]->entry = (*entries)[i];
     }
-  }
-  return {};
+    return {};
+  });
 }
 
 Result<std::vector<SnapshotName>> SnapshotReader::resolve(const SnapshotObject& dir, std::span<const std::string> names,
@@ -199,8 +225,11 @@ Result<std::vector<SnapshotName>> SnapshotReader::resolve(const SnapshotObject& 
   std::map<SubvolumeId, std::vector<SnapshotName*>> by_authority;
   for (SnapshotName& each : found)
     if (is_member(dir.record, each.authority)) by_authority[each.authority].push_back(&each);
-  for (const auto& [brick, its_names] : by_authority)
-    if (const auto asked = look_up_at(brick, dir.id(), its_names, caller); !asked) return fail(asked.error());
+  const auto all_asked = for_all(by_authority.size(), [&](size_t index) {
+    const auto& [brick, its_names] = *std::next(by_authority.begin(), static_cast<ptrdiff_t>(index));
+    return look_up_at(brick, dir.id(), its_names, caller);
+  });
+  if (!all_asked) return fail(all_asked.error());
   if (dir.record.epoch != 0) return found;
 
   // In a directory that was adopted from existing data (epoch 0), a name may be on any brick.
@@ -267,7 +296,10 @@ Result<SnapshotCandidates> SnapshotReader::candidates(const SnapshotObject& dir,
     if (!part || (part->has_more && (names.empty() || names.back() <= after))) return fail(EPROTO);
     // The merged page can extend only as far as every brick has listed its names.
     if (part->has_more && (page.next.empty() || names.back() < page.next)) page.next = names.back();
-    for (const std::string_view name : names) all.emplace(name);
+    for (const std::string_view name : names) {
+      if (name <= after) return fail(EPROTO);
+      all.emplace(name);
+    }
   }
   page.names.assign(all.begin(), page.next.empty() ? all.end() : all.upper_bound(page.next));
   return page;

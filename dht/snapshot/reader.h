@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <span>
 #include <string>
@@ -74,6 +75,21 @@ struct SnapshotCandidates {
 // Maps the name of an extended attribute to its value.
 using SnapshotXattrs = std::map<std::string, std::vector<std::byte>, std::less<>>;
 
+// Work on item `index` of a loop. An error ends the loop.
+using LoopBody = std::function<Result<void>(size_t index)>;
+
+// Carries the queries of a SnapshotReader whose bricks are far away, so that many queries have to be in flight at once.
+// Any thread may call it.
+class QueryChannel {
+ public:
+  virtual ~QueryChannel() = default;
+  // Sends one query, and waits for its reply.
+  virtual Result<wire::Reply> ask(SubvolumeId brick, const wire::SnapshotReadBody& body, std::string_view name,
+                                  std::span<const std::byte> data) = 0;
+  // Calls `body` for each index below `count`, on several threads, and returns the first error. Loops may be nested.
+  virtual Result<void> for_all(size_t count, const LoopBody& body) = 0;
+};
+
 // Presents one snapshot of a volume as a read-only tree, by combining the answers of the bricks. Clients use it for
 // `.snaps`, the virtual directory in which users browse snapshots, and for mounted snapshots, and the diff and restore
 // code uses it to compare snapshots.
@@ -98,10 +114,27 @@ class SnapshotReader {
   static Result<SnapshotList> list_snapshots(Topology& topology, Rpc& rpc, const Caller& caller);
 
   // `topology` (the volume's bricks) and `rpc` (which sends requests to them) must outlive the reader. `list` is used
-  // only to find out whether the snapshot is broken.
-  SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList& list, Snapshot snapshot);
+  // only to find out whether the snapshot is broken. If `channel` is not null, it carries all queries, and must outlive
+  // the reader too.
+  SnapshotReader(Topology& topology, Rpc& rpc, const SnapshotList& list, Snapshot snapshot,
+                 QueryChannel* channel = nullptr);
 
   const Snapshot& snapshot() const { return snapshot_; }
+
+  // Runs a loop whose items are independent of each other. With a QueryChannel they run in parallel, and otherwise in
+  // order on the caller's thread. Returns the first error.
+  Result<void> for_all(size_t count, const LoopBody& body) const;
+  // Like for_all(), but collects the value that `read` returns for each of `items`.
+  template <class Items, class Read>
+  auto read_all(const Items& items, const Read& read) const
+      -> Result<std::vector<typename decltype(read(items[0]))::value_type>> {
+    std::vector<typename decltype(read(items[0]))::value_type> values(items.size());
+    const auto all = for_all(items.size(), [&](size_t index) {
+      return read(items[index]).map([&](auto value) { values[index] = std::move(value); });
+    });
+    if (!all) return fail(all.error());
+    return values;
+  }
 
   // Finds a directory by its id, wherever it was in the tree. This sends a request to every brick.
   Result<SnapshotObject> directory(const Id& id, const Caller& caller) const;
@@ -166,6 +199,7 @@ class SnapshotReader {
   Rpc& rpc_;
   const Snapshot snapshot_;
   const bool is_broken_;
+  QueryChannel* const channel_;
 };
 
 }  // namespace voldfs::dht

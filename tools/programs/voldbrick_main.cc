@@ -35,6 +35,7 @@
 #include "brick/replica/role/setup.h"
 #include "brick/server/brick_server.h"
 #include "brick/store/disk/calls/disk.h"
+#include "dht/mirror/supervisor.h"
 #include "dht/quota/quota_agent.h"
 #include "dht/rebalance/mover.h"
 #include "dht/repair/maintenance.h"
@@ -65,6 +66,7 @@ DEFINE_uint32(min_free, voldfs::kMinFreeOption.in({}),
               "Refuse new files below this percentage of free space or inodes, 0 to 50");
 DEFINE_bool(maintenance, true,
             "Finish the operations of crashed clients, restore names after a power failure, and adopt existing files");
+DEFINE_bool(mirror_worker, false, "Copy the files of a mirror. A brick starts this process by itself");
 DEFINE_uint32(map_port, 0,
               "Also serve the volume map on this port, which the bricks share; usually 24108. 0 disables it");
 
@@ -253,11 +255,14 @@ voldfs::dht::UsageExchange::Brick counted_on(voldfs::server::BrickServer& server
   return {server.identity().ordinal, [&server] { return server.maps_taken(); }, [&server] { return server.map(); }};
 }
 
-voldfs::dht::SnapshotAgent::Brick scheduled_on(voldfs::server::BrickServer& server) {
+voldfs::dht::SnapshotAgent::Brick scheduled_on(voldfs::server::BrickServer& server,
+                                               voldfs::dht::MirrorSupervisor& mirror) {
   return {.ordinal = server.identity().ordinal,
           .maps_taken = [&server] { return server.maps_taken(); },
           .map = [&server] { return server.map(); },
-          .servers_key = [&server] { return server.servers_key(); }};
+          .servers_key = [&server] { return server.servers_key(); },
+          .supervise_mirror = [&mirror](auto& volume, const auto& list) { return mirror.supervise(volume, list); },
+          .stop_mirror = [&mirror] { mirror.stop(); }};
 }
 
 // The brick's own clients of the volume.
@@ -271,7 +276,7 @@ class InternalClients final : public voldfs::replica::Companion {
     server.set_quota_peers(quotas_->peers());
     voldfs::dht::SnapshotAgentOptions of_snapshots;
     of_snapshots.client.source_address = address;
-    snapshots_.emplace(scheduled_on(server), of_snapshots);
+    snapshots_.emplace(scheduled_on(server, mirror_), of_snapshots);
     if (!FLAGS_maintenance) return;
     maintenance_.emplace(looked_after(server), internal);
     internal.client.secret_source = std::make_shared<MoverSecrets>(server);
@@ -289,6 +294,8 @@ class InternalClients final : public voldfs::replica::Companion {
   std::optional<voldfs::dht::Maintenance> maintenance_;
   std::optional<voldfs::dht::Mover> mover_;
   std::optional<voldfs::dht::QuotaAgent> quotas_;
+  voldfs::dht::MirrorSupervisor mirror_{
+      {"voldbrick", "--mirror_worker", "--log_level=" + FLAGS_log_level, "--log_file=" + FLAGS_log_file}};
   std::optional<voldfs::dht::SnapshotAgent> snapshots_;
 };
 
@@ -331,6 +338,7 @@ int main(int argc, char** argv) {
   voldfs::parse_command_line(
       "serves one brick of a voldfs volume.\n  voldbrick --path=DIR --map=FILE --listen=ADDRESS:PORT", &argc, &argv);
   if (argc > 1) return usage("Only flags are accepted, not other arguments.");
+  if (FLAGS_mirror_worker) return open_log() ? voldfs::dht::run_supervised_worker() : kExitRefused;
   if (FLAGS_path.empty()) return usage("--path is required. It specifies the brick's directory.");
   if (FLAGS_unprotect) return unprotect();
   const auto listen = voldfs::parse_endpoint(FLAGS_listen);

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <thread>
 
+#include "brick/server/ops/mirror_rules.h"
 #include "brick/server/ops/operations.h"
 #include "brick/server/ops/read_only.h"
 #include "brick/store/disk/attributes/record.h"
@@ -56,6 +57,7 @@ RequestGate::~RequestGate() {
 int RequestGate::check(wire::ReplyBuilder& reply) {
   if (server_.access.is_read_only() && !wire::caches_nothing(session_.client()) && begins_change(request_))
     return EROFS;
+  if (is_refused_by_mirror(server_, session_, request_)) return EROFS;
   if (!server_.store.has_moves()) return 0;
   if (request_.header.flags & wire::kRequestFlagReclaim) {
     // What is reclaimed was there before any hold. But the mover no longer waits for a mount that has lost its opens.

@@ -30,6 +30,7 @@
 #include "brick/wire/frame.h"
 #include "brick/server/ops/admission.h"
 #include "brick/server/ops/write_gate.h"
+#include "brick/wire/mirror.h"
 #include "brick/wire/hints.h"
 
 namespace voldfs::server {
@@ -93,7 +94,7 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
   std::optional<SnapshotGate::Pass> between_snapshots;
   if (may_show_in_snapshot(operation)) between_snapshots.emplace(server.snapshot_gate);
   const store::past::KeepingScope keeping(keeping_rules(server, may_refuse_for_snapshot(request, call.client)));
-  const store::QuotaExemption exemption(session && session->is_restoring());
+  const store::QuotaExemption exemption(session && (session->is_restoring() || wire::is_mirror_writer(call.client)));
   const store::RequestEpochs::Pass pass(server.store.quotas().requests());
   Result<void> result = run_redoable(call, [&] { return run_with_reserve(server.reserve, operation, call); });
   while (!result && result.error().code == wire::kUnsynced && !session->handles_barriers()) {

@@ -142,6 +142,8 @@ Result<void> add_snapshot(Call& call, SnapshotList& list, const Snapshot& snapsh
 
 Result<void> edit_snapshot_list(Call& call, const wire::SnapshotControlBody& body, SnapshotList& list) {
   using enum wire::SnapshotStep;
+  if (body.step == kFollow) return note_follower(call, list);
+  if (body.step == kSetMirror) return set_mirror_note(call, list);
   if (body.step == kAbort) {
     list.next = std::max(list.next, body.snapshot + 1);
   } else if (body.step == kDelete) {
@@ -161,7 +163,9 @@ Result<void> change_snapshot_list(Call& call, const wire::SnapshotControlBody& b
   const store::DiskScope below(&past.disk);
   const auto before = past.layers.current();
   return past.layers.change_list([&](SnapshotList& list) { return edit_snapshot_list(call, body, list); }).map([&] {
-    if (past.layers.current() != before) call.server->snapshot_upkeep.list_changed();
+    const auto after = past.layers.current();
+    if (after != before) call.server->snapshot_upkeep.list_changed();
+    if (after->list.mirroring.writer != before->list.mirroring.writer) end_former_writers(*call.server);
     tell_snapshot_list(call);
   });
 }
@@ -204,7 +208,10 @@ Result<void> op_snapshot_control(Call& call) {
     case kMerge:
     case kCommit:
     case kAbort:
-    case kDelete: return change_snapshot_list(call, *body);
+    case kDelete:
+    case kFollow:
+    case kSetMirror: return change_snapshot_list(call, *body);
+    case kSyncFiles: return store::past::result_of(store::disk().syncfs(call.store.root()));
     case kHasPart: return reply_whether_needed(call, body->snapshot);
     case kLastUses: return reply_with_last_uses(call);
     default: return run_restore_step(call, *body);

@@ -1,13 +1,19 @@
+#include "brick/base/clock.h"
+#include "brick/base/encoding.h"
 #include "brick/server/ops/ops_snapshot.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/disk/attributes/kept_id.h"
 #include "brick/store/past/listings.h"
 #include "brick/store/past/snapshot_view.h"
+#include "brick/wire/mirror.h"
 
 namespace voldfs::server {
 namespace {
 
 using store::past::SnapshotView;
+
+// A batch answers no further query after this time, so that a slow disk does not look like a broken link.
+constexpr int64_t kBatchMs = 200;
 
 // Adds the file's saved handle, and whether it was removed, so that a diff need not search for the file's names.
 Result<void> trace_file(const SnapshotView& view, uint32_t until, wire::SnapshotEntry& file) {
@@ -56,6 +62,23 @@ Result<void> take_open_names(store::past::NameHints& hints, std::span<const std:
   return {};
 }
 
+// The reply is empty if the whole range is a hole.
+Result<void> reply_with_hashes(Call& call, const SnapshotView& view, const store::past::ObjectLocator& file,
+                               const wire::SnapshotReadBody& body) {
+  std::span<const std::byte> request = call.request.data;
+  const auto seed = wire::take_value<uint64_t>(request);
+  if (!seed || !request.empty()) return fail(EPROTO);
+  const auto next = view.next_data(file, body.offset);
+  if (!next || *next - body.offset >= body.size) return next.map([](uint64_t) {});
+  std::vector<std::byte> data(body.size);
+  return view.read(file, body.offset, data).map([&](size_t size) {
+    for (size_t at = 0; at < size; at += wire::kHashBlockBytes) {
+      const auto block = std::span(data).subspan(at, std::min<size_t>(size - at, wire::kHashBlockBytes));
+      encoding::put(call.reply.data, wire::hash_block(block, *seed));
+    }
+  });
+}
+
 template <class Items>
 Result<void> reply_with_page(Call& call, const Result<store::past::Page<Items>>& page) {
   if (!page) return fail(page.error());
@@ -71,7 +94,8 @@ Result<void> answer_snapshot_query(Call& call, const SnapshotView& view, wire::S
   using enum wire::SnapshotQuery;
   store::past::Past& past = call.server->past;
   const store::past::ObjectLocator subject{body.object, body.dir, std::string(call.request.name)};
-  const bool names_object = body.query == kStat || body.query == kRead || body.query == kNextData;
+  const bool names_object =
+      body.query == kStat || body.query == kRead || body.query == kNextData || body.query == kHashes;
   if (names_object && (body.object.id.is_none() || store::is_kept_id(body.object.id))) return fail(EINVAL);
   if (auto valid = names_object && !body.dir.is_none() ? wire::check_name(subject.name) : Result<void>(); !valid)
     return valid;
@@ -88,13 +112,73 @@ Result<void> answer_snapshot_query(Call& call, const SnapshotView& view, wire::S
       return view.read(subject, body.offset, call.reply.data).map([&](size_t size) { call.reply.data.resize(size); });
     case kNextData:
       return view.next_data(subject, body.offset).map([&](uint64_t at) { call.reply.set_body(wire::OffsetReply{at}); });
+    case kHashes: return reply_with_hashes(call, view, subject, body);
     case kList:
-    case kHashes:
     case kBatch:
     case kNextNumber:
     case kOpenNames: break;
   }
   return fail(EINVAL);
+}
+
+Result<void> answer_query(Call& call, const wire::SnapshotReadBody& body) {
+  if (body.size > wire::kDataMax || (body.until != 0 && body.until <= body.snapshot)) return fail(EINVAL);
+  store::past::Past& past = call.server->past;
+  call.server->snapshot_uses.note(body, past.layers.current()->list);
+  if (body.query == wire::SnapshotQuery::kList) {
+    tell_snapshot_list(call);
+    return {};
+  }
+  if (body.query == wire::SnapshotQuery::kNextNumber) {
+    call.reply.set_body(wire::SnapshotNumber{past.layers.current()->list.next});
+    return {};
+  }
+  const auto view_of = [&](uint32_t number) { return SnapshotView(past, call.store.directories(), number); };
+  const auto answered = answer_snapshot_query(call, view_of(body.snapshot), body);
+  auto done = view_of(body.snapshot).check();
+  if (done && body.until != 0) done = view_of(body.until).check();
+  if (done) done = answered == fail(EBADMSG) ? fail(EIO) : answered;
+  if (!done) call.reply.data.clear();
+  return done;
+}
+
+// Returns false, and appends nothing, if the answer does not fit into a reply.
+bool append_answer(std::vector<std::byte>& answers, const Result<void>& status, const wire::ReplyBuilder& reply) {
+  const size_t before = answers.size();
+  encoding::put(answers, wire::BatchedAnswer{.status = status ? 0 : static_cast<uint32_t>(status.error().code),
+                                             .body_size = reply.header.body_size,
+                                             .name_size = static_cast<uint16_t>(reply.name.size()),
+                                             .name2_size = static_cast<uint16_t>(reply.name2.size()),
+                                             .data_size = static_cast<uint32_t>(reply.data.size())});
+  wire::append_bytes(answers, std::span(reply.body).first(reply.header.body_size));
+  encoding::put_text(answers, reply.name);
+  encoding::put_text(answers, reply.name2);
+  wire::append_bytes(answers, reply.data);
+  if (answers.size() <= wire::kDataMax) return true;
+  answers.resize(before);
+  return false;
+}
+
+Result<void> answer_batch(Call& call) {
+  const int64_t until_ms = boottime_ms() + kBatchMs;
+  std::vector<std::byte> answers;
+  for (std::span<const std::byte> rest = call.request.data; !rest.empty();) {
+    wire::RequestView request;
+    const auto query = wire::take_value<wire::BatchedQuery>(rest);
+    if (!query || query->name_size > wire::kNameMax || !encoding::take_text(rest, query->name_size, request.name) ||
+        query->data_size > rest.size())
+      return fail(EPROTO);
+    request.data = rest.first(query->data_size);
+    rest = rest.subspan(query->data_size);
+    wire::ReplyBuilder reply;
+    Call one{request,         reply,       call.store, call.locks, call.session,
+             call.session_id, call.client, call.note,  call.server};
+    const auto status = answer_query(one, query->body);
+    if (!append_answer(answers, status, reply) || boottime_ms() >= until_ms) break;
+  }
+  call.reply.set_body(wire::BatchReply{call.store.directory().pacer().mount_requests()});
+  call.reply.data = std::move(answers);
+  return {};
 }
 
 }  // namespace
@@ -107,24 +191,10 @@ void tell_snapshot_list(Call& call) {
 Result<void> op_snapshot_read(Call& call) {
   const auto body = call.request.as<wire::SnapshotReadBody>();
   if (!body) return fail(body.error());
-  const bool is_ordered = body->until == 0 || body->until > body->snapshot;
-  if (call.server == nullptr || body->size > wire::kDataMax || !is_ordered) return fail(EINVAL);
-  call.server->snapshot_uses.note(*body, call.server->past.layers.current()->list);
-  if (body->query == wire::SnapshotQuery::kList) {
-    tell_snapshot_list(call);
-    return {};
-  }
+  if (call.server == nullptr) return fail(EINVAL);
   if (body->query == wire::SnapshotQuery::kOpenNames)
     return take_open_names(call.server->past.name_hints, call.request.data);
-  const auto view_of = [&](uint32_t number) {
-    return SnapshotView(call.server->past, call.store.directories(), number);
-  };
-  const auto answered = answer_snapshot_query(call, view_of(body->snapshot), *body);
-  auto done = view_of(body->snapshot).check();
-  if (done && body->until != 0) done = view_of(body->until).check();
-  if (done) done = answered == fail(EBADMSG) ? fail(EIO) : answered;
-  if (!done) call.reply.data.clear();
-  return done;
+  return body->query == wire::SnapshotQuery::kBatch ? answer_batch(call) : answer_query(call, *body);
 }
 
 }  // namespace voldfs::server

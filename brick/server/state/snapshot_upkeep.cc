@@ -2,6 +2,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "brick/base/status/mirror_note.h"
 #include "brick/base/status/status.h"
 #include "brick/server/state/reserve_policy.h"
 #include "brick/store/disk/calls/small_file.h"
@@ -62,6 +63,11 @@ status::Snapshots SnapshotUpkeep::status() const {
   status::Snapshots out;
   out.scheduled_since = scheduled_since_s_;
   if (const int error = error_; error != 0) out.error = std::generic_category().message(error);
+  if (set->list.mirroring.version != 0) {
+    status::Mirroring records = mirroring_of(set->list);
+    if (records.mirror.held) records.mirror.held->sealed_key = {};
+    out.mirroring = std::move(records);
+  }
   for (const Snapshot& each : set->list.snapshots) {
     status::Snapshot& told = out.list.emplace_back();
     told.number = each.number, told.name = each.name, told.created = each.created_s;

@@ -1,0 +1,20 @@
+#pragma once
+
+#include "dht/snapshot/reader.h"
+#include "dht/volume.h"
+
+// Gives a live file or directory the attributes of one in a snapshot. A restore and a mirror both do that. The
+// functions block, and may be called from any thread.
+namespace voldfs::dht {
+
+// Returns the extended attributes of a live object.
+Result<SnapshotXattrs> live_xattrs(Volume& volume, const NodePtr& node);
+
+// Sets the owner, the extended attributes, and then the mode and timestamps. The order matters, because changing the
+// owner clears capabilities and set-id bits, and setting an ACL changes the mode. Only what differs is set, because the
+// brick saves the old state before every change. If `is_stale` is true, the mode and the timestamps in `live` may be
+// out of date, so they are always set.
+Result<void> write_attributes(Volume& volume, const SnapshotObject& object, const SnapshotXattrs& xattrs,
+                              const Entry& live, bool is_stale);
+
+}  // namespace voldfs::dht
