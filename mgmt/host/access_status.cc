@@ -13,6 +13,7 @@
 #include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/examine_sets.h"
 #include "mgmt/host/examine_task_outcome.h"
+#include "mgmt/host/mirror_health.h"
 #include "mgmt/host/mount_troubles.h"
 #include "mgmt/host/older_programs.h"
 #include "mgmt/host/snapshot_health.h"
@@ -119,6 +120,8 @@ AccessReport examine_volumes(const ClusterState& state) {
     for (Json& each : examine_task_outcome(volume->map, volume->task_notes, bricks))
       report.findings.push_back(std::move(each));
     for (Json& each : examine_snapshots(volume->map, bricks, std::time(nullptr)))
+      report.findings.push_back(std::move(each));
+    for (Json& each : examine_mirrors(volume->map, bricks, std::time(nullptr)))
       report.findings.push_back(std::move(each));
   }
   for (const auto& [name, survey] : surveys.get())

@@ -7,6 +7,7 @@
 
 #include "brick/base/config/snapshot_schedule.h"
 #include "mgmt/host/examine.h"
+#include "mgmt/host/mirror_health.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"
 
@@ -101,7 +102,11 @@ std::optional<SnapshotHealth> SnapshotHealth::of(const dht::VolumeMap& map, cons
   }
   const auto schedule = SnapshotSchedule::of(map.options);
   health.schedule = schedule ? schedule->to_string() : printable(map.options.at(kSnapshotKeepOption));
-  health.missed = !schedule || schedule->is_missed(scheduled_at, scheduled_since, now_s);
+  // The schedule of a mirror takes no snapshots until the promotion.
+  const status::Mirroring& mirroring = *reports.front()->mirroring;
+  scheduled_since = std::max(scheduled_since, mirroring.mirror->state_since);
+  health.missed =
+      !schedule || (!is_read_only_mirror(mirroring) && schedule->is_missed(scheduled_at, scheduled_since, now_s));
   return health;
 }
 
