@@ -9,6 +9,7 @@
 #include "brick/base/status/operation_metrics.h"
 #include "dht/map/replica_shape.h"
 #include "mgmt/host/delays.h"
+#include "mgmt/host/mirror_health.h"
 #include "mgmt/host/mount_troubles.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/snapshot_health.h"
@@ -96,6 +97,37 @@ void add_snapshot_gauges(const dht::VolumeMap& map, const status::Bricks& bricks
   gauges.add("snapshot_schedule_missed", "Whether a scheduled snapshot is overdue.", health->missed, labels);
 }
 
+void add_mirror_gauges(const dht::VolumeMap& map, const status::Bricks& bricks, Exposition& gauges) {
+  using enum status::MirrorState;
+  const MirrorHealth health = MirrorHealth::of(map, bricks, std::time(nullptr)).value_or(MirrorHealth());
+  const std::string volume = label("volume", map.name);
+  for (const MirrorStatus& mirror : health.mirrors) {
+    for (const status::MirrorState state : {kStopped, kStarted, kPromoted})
+      gauges.add("mirror_state", "Whether the mirror is in this state.", mirror.state == state,
+                 volume + "," + label("state", to_string(state)));
+    if (mirror.state == kPromoted) continue;
+    if (mirror.lag_s.has_value())
+      gauges.add("mirror_lag_seconds", "Age of the mirror's newest snapshot at its source.", *mirror.lag_s, volume);
+    gauges.add("mirror_late", "Whether the mirror is more than three periods behind its source.", mirror.late, volume);
+    gauges.add("mirror_failing", "Whether an error holds up the mirror.", !mirror.error.empty(), volume);
+    gauges.add("mirror_left_bytes", "Data that the running round has yet to compare; an estimate.",
+               mirror.round->bytes_left, volume);
+  }
+  for (const FollowerStatus& follower : health.followers) {
+    const std::string labels = volume + "," + label("key", follower.key_name);
+    if (follower.lag_s.has_value())
+      gauges.add("follower_lag_seconds", "Age of the newest snapshot that a mirror of the volume has.", *follower.lag_s,
+                 labels);
+    gauges.add("follower_late", "Whether a mirror of the volume is more than three periods behind.", follower.late,
+               labels);
+    gauges.add("follower_failing", "Whether a mirror of the volume has reported an error.", !follower.error.empty(),
+               labels);
+    // A mirror can report any number.
+    gauges.add("follower_left_bytes", "Data that a mirror of the volume has yet to compare; its own estimate.",
+               std::min<uint64_t>(follower.bytes_left, INT64_MAX), labels);
+  }
+}
+
 // Only a mount in trouble has series of its own. Mounts with the same labels share them.
 void add_mount_gauges(const dht::VolumeMap& map, const status::Bricks& bricks, Exposition& gauges) {
   const std::vector<status::MountReport> mounts = troubled_mounts(map, bricks);
@@ -133,6 +165,7 @@ std::string cluster_metrics(const ClusterState& state, const status::Cluster& st
     }
     add_task_gauges(*volume, bricks, gauges);
     add_snapshot_gauges(volume->map, bricks, gauges);
+    add_mirror_gauges(volume->map, bricks, gauges);
     add_mount_gauges(volume->map, bricks, gauges);
   }
   return gauges.take();

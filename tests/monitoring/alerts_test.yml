@@ -225,3 +225,34 @@ tests:
           - {labels: '{alertname="VoldfsSnapshotMissed",volume="a"}', value: 1}
           - {labels: '{alertname="VoldfsSnapshotBroken",volume="b"}', value: 1}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}
+
+  - name: Mirrors that are late, at both sites
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_mirror_late{volume="a",instance="1"}', values: 1+0x7 0 0}
+      - {series: 'voldfs_cluster_mirror_late{volume="a",instance="2"}', values: 1+0x7 0 0}
+      - {series: 'voldfs_cluster_mirror_late{volume="b",instance="1"}', values: 1 1 0+0x7}
+      - {series: 'voldfs_cluster_follower_late{volume="c",key="x",instance="1"}', values: 1+0x7 0 0}
+      - {series: 'voldfs_cluster_follower_late{volume="c",key="x",instance="2"}', values: 1+0x7 0 0}
+      - {series: 'voldfs_cluster_follower_late{volume="c",key="y",instance="1"}', values: 0+0x9}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, volume, key) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsMirrorLate",volume="a"}', value: 1}
+          - {labels: '{alertname="VoldfsFollowerLate",volume="c",key="x"}', value: 1}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}
+
+  - name: A mirror that stays stopped
+    interval: 4m
+    input_series:
+      - {series: 'voldfs_cluster_mirror_state{volume="a",state="stopped"}', values: 1+0x380}
+      - {series: 'voldfs_cluster_mirror_state{volume="b",state="stopped"}', values: 0+0x380}
+      - {series: 'voldfs_cluster_mirror_state{volume="b",state="promoted"}', values: 1+0x380}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 23h, exp_samples: []}
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 25h
+        exp_samples:
+          - {labels: '{alertname="VoldfsMirrorStopped",volume="a"}', value: 1}

@@ -341,3 +341,31 @@ groups:
           summary: Volume {{ $labels.volume }} has broken snapshots.
           description: >-
             A disk was full, damaged or lost. Take a new snapshot, and delete the broken ones (see voldctl doctor).
+
+  - name: voldfs-mirrors
+    rules:
+      - alert: VoldfsMirrorLate
+        expr: max by (job, volume) (voldfs_cluster_mirror_late) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Mirror {{ $labels.volume }} is more than three snapshot periods behind its source.
+          description: If the source is lost now, so are its newer changes. For the cause, run voldctl mirror status.
+
+      - alert: VoldfsFollowerLate
+        expr: max by (job, volume, key) (voldfs_cluster_follower_late) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Mirror {{ $labels.key }} of volume {{ $labels.volume }} is more than three snapshot periods behind.
+          description: >-
+            For the cause, run voldctl mirror status. If the mirror no longer exists, revoke its key with
+            voldctl volume key.
+
+      - alert: VoldfsMirrorStopped
+        expr: max by (job, volume) (voldfs_cluster_mirror_state{state="stopped"}) == 1
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.volume }} has been stopped for a day.
+          description: It does not follow its source. Run voldctl mirror start, or voldctl mirror delete.

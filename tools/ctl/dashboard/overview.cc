@@ -82,6 +82,8 @@ Json overview_of(const Reading& reading) {
     overview["volumes"].push_back({{"name", name}, {"started", is_started}});
     if (const auto health = snapshot_health_of(volume, answers))
       overview["volumes"].back()["snapshots"] = status::written(*health);
+    if (const auto health = mirror_health_of(volume, answers))
+      overview["volumes"].back()["mirroring"] = status::written(*health);
     std::map<std::string, Json> clients;
     for (const Json& whole : volume.at("map").at("bricks")) {
       for (const Json& entry : instances_of(whole)) {

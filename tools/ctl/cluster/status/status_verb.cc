@@ -5,6 +5,7 @@
 #include <array>
 #include <future>
 
+#include "mgmt/host/task_status.h"
 #include "tools/ctl/cluster/status/examination.h"
 #include "tools/ctl/cluster/tasks/task_text.h"
 #include "tools/ctl/table.h"
@@ -60,6 +61,24 @@ std::string snapshot_health_table(const std::vector<VolumeSummary>& volumes) {
   return table.text() + "\n";
 }
 
+// Returns an empty string if no volume is a mirror or has one.
+std::string mirror_health_table(const std::vector<VolumeSummary>& volumes) {
+  if (std::ranges::none_of(volumes, [](const VolumeSummary& each) { return each.mirroring.has_value(); })) return "";
+  Table table({"Volume", "Mirror", "State", "Lag", "Left"});
+  const auto add = [&](const auto& row, const std::string& peer, const std::string& state, uint64_t bytes_left) {
+    const bool has_lag = row.lag_s.has_value() && state != to_string(status::MirrorState::kPromoted);
+    table.add({row.name, mgmt::printable(peer), row.late ? Table::Cell("late", Colour::kBad) : state,
+               has_lag ? duration_text(*row.lag_s) : "-", bytes_left == 0 ? "-" : bytes_text(bytes_left)});
+  };
+  for (const VolumeSummary& volume : volumes) {
+    for (const mgmt::MirrorStatus& each : volume.mirroring->mirrors)
+      add(each, "from " + each.volume, each.state.word, each.round->bytes_left);
+    for (const mgmt::FollowerStatus& each : volume.mirroring->followers)
+      add(each, "to " + each.key_name, "following", each.bytes_left);
+  }
+  return table.text() + "\n";
+}
+
 std::string attention_text(const std::vector<Concern>& concerns) {
   std::string text = "Needs attention:\n";
   for (size_t i = 0; i < std::min(concerns.size(), kConcernsShownMax); ++i) text += concern_text(concerns[i]);
@@ -73,7 +92,7 @@ std::string attention_text(const std::vector<Concern>& concerns) {
 
 std::string cluster_status_text(const ClusterSummary& cluster) {
   std::string text = node_table(cluster.nodes) + "\n" + volume_table(cluster.volumes) + "\n";
-  text += snapshot_health_table(cluster.volumes);
+  text += snapshot_health_table(cluster.volumes) + mirror_health_table(cluster.volumes);
   if (!cluster.work.empty()) {
     text += "Running:\n";
     for (const RunningWork& work : cluster.work) {
@@ -96,7 +115,9 @@ Explained<Report> show_cluster_status(const Place& place) {
 
   const ClusterSummary cluster = summarize(*reading, findings);
   Report report = report_of(*reading, cluster_status_text(cluster), status::written(cluster));
-  const auto suffers = [](const VolumeSummary& volume) { return volume.health >= Health::kDegraded; };
+  const auto suffers = [](const VolumeSummary& volume) {
+    return volume.health >= Health::kDegraded || volume.mirroring->is_late();
+  };
   const bool users_suffer = std::ranges::any_of(cluster.volumes, suffers) ||
                             std::ranges::count(cluster.attention, "mounts", &Concern::area) != 0;
   if (reading->complete() ? !cluster.ok : users_suffer) report.exit_code = kExitFailed;

@@ -61,6 +61,7 @@ void add_volume_summary(const std::string& name, const Json& volume, const statu
   summary.clients = clients.size();
   add_up_space(volume.at("map"), bricks, summary);
   summary.snapshots.held = snapshot_health_of(volume, bricks);
+  summary.mirroring.held = mirror_health_of(volume, bricks);
   cluster.volumes.push_back(summary);
   if (summary.health < Health::kDegraded) return;
   cluster.attention.push_back(
@@ -87,11 +88,21 @@ Health health_of(const Json& volume, const status::Bricks& bricks) {
   return health;
 }
 
-std::optional<mgmt::SnapshotHealth> snapshot_health_of(const Json& volume, const status::Bricks& bricks) {
+std::optional<dht::VolumeMap> map_with_snapshots(const Json& volume) {
   if (!volume.at("map").value("options", Json::object()).contains(kSnapshotsOption)) return std::nullopt;
-  const auto map = dht::VolumeMap::parse(volume.at("map").dump());
+  auto map = dht::VolumeMap::parse(volume.at("map").dump());
   if (!map) throw BadField(map.error());
-  return mgmt::SnapshotHealth::of(*map, bricks, std::time(nullptr));
+  return std::move(*map);
+}
+
+std::optional<mgmt::SnapshotHealth> snapshot_health_of(const Json& volume, const status::Bricks& bricks) {
+  const auto map = map_with_snapshots(volume);
+  return map ? mgmt::SnapshotHealth::of(*map, bricks, std::time(nullptr)) : std::nullopt;
+}
+
+std::optional<mgmt::MirrorHealth> mirror_health_of(const Json& volume, const status::Bricks& bricks) {
+  const auto map = map_with_snapshots(volume);
+  return map ? mgmt::MirrorHealth::of(*map, bricks, std::time(nullptr)) : std::nullopt;
 }
 
 std::vector<NodeSummary> summarize_nodes(const Reading& reading) {

@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "mgmt/host/mirror_health.h"
 #include "mgmt/host/snapshot_health.h"
 #include "tools/ctl/cluster/replicas/heal_report.h"
 #include "tools/ctl/cluster/status/examination.h"
@@ -26,7 +27,8 @@ struct VolumeSummary {
   uint64_t bricks = 0, bricks_up = 0, clients = 0;
   status::Nullable<uint64_t> total_bytes{}, free_bytes{};  // none unless a copy of every brick answers
   status::Optional<mgmt::SnapshotHealth> snapshots{};
-  VOLDFS_FIELDS(name, type, health, bricks, bricks_up, clients, total_bytes, free_bytes, snapshots);
+  status::Optional<mgmt::MirrorHealth> mirroring{};
+  VOLDFS_FIELDS(name, type, health, bricks, bricks_up, clients, total_bytes, free_bytes, snapshots, mirroring);
 };
 
 struct ClusterSummary {
@@ -41,6 +43,9 @@ struct ClusterSummary {
 // `volume` is from Reading::state. Each reading must have a status.
 Health health_of(const Json& volume, const status::Bricks& bricks);
 std::optional<mgmt::SnapshotHealth> snapshot_health_of(const Json& volume, const status::Bricks& bricks);
+std::optional<mgmt::MirrorHealth> mirror_health_of(const Json& volume, const status::Bricks& bricks);
+// Returns nothing if snapshots are not enabled on the volume. Throws if the map is damaged.
+std::optional<dht::VolumeMap> map_with_snapshots(const Json& volume);
 std::vector<NodeSummary> summarize_nodes(const Reading& reading);
 ClusterSummary summarize(const Reading& reading, const std::vector<Concern>& findings);
 

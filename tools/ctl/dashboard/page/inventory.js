@@ -1,4 +1,4 @@
-// The tables of volumes, bricks, clients, quotas and snapshots.
+// The tables of volumes, bricks, clients, quotas, snapshots and mirrors.
 import {badge, bar, byId, element} from './dom.js';
 import * as format from './format.js';
 import {NEARLY_FULL, brickHealth, inodesUsed, isOnline, spaceOf, spaceUsed, volumeHealth} from './health.js';
@@ -104,9 +104,37 @@ const SNAPSHOT_COLUMNS = [
   numberColumn('Inodes', (row) => row.inodes, countText),
 ];
 
+/** @type {(row: MirrorRow) => Verdict} */
+function mirrorHealth(row) {
+  if (row.state === 'promoted') return {text: 'Promoted', tone: 'idle'};
+  if (row.late) return {text: 'Late', tone: 'bad'};
+  if (row.state === 'stopped') return {text: 'Stopped', tone: 'warn'};
+  if (row.error) return {text: 'Failing', tone: 'warn'};
+  if (row.needs_repair) return {text: 'Files differ', tone: 'warn'};
+  return row.lag_s === null ? {text: 'First copy', tone: 'accent'} : {text: 'Following', tone: 'good'};
+}
+
+/** @type {Column<MirrorRow>[]} */
+const MIRROR_COLUMNS = [
+  {title: 'Volume', style: 'name', key: (row) => row.name},
+  stateColumn(mirrorHealth),
+  {title: 'Mirror', style: 'name', key: (row) => row.peer},
+  {title: 'Newest common snapshot', style: 'name', key: (row) => row.snapshot},
+  numberColumn('Lag', (row) => row.state === 'promoted' ? null : row.lag_s, format.seconds),
+  numberColumn('Left', (row) => row.bytes_left || null, format.bytes),
+];
+
+/** @type {(volume: Volume) => MirrorRow[]} */
+const mirrorRows = ({mirroring}) => !mirroring ? [] : [
+  ...mirroring.mirrors.map((each) =>
+    ({...each, peer: `from ${each.volume}`, bytes_left: each.round ? each.round.bytes_left : null})),
+  ...mirroring.followers.map((each) => ({...each, peer: `to ${each.key_name}`})),
+];
+
 export const quotaTable = new Table(byId('quotas'), 'quota', QUOTA_COLUMNS);
 const volumeTable = new Table(byId('volumes'), 'volume', VOLUME_COLUMNS);
 const snapshotTable = new Table(byId('snapshots'), 'volume', SNAPSHOT_COLUMNS);
+const mirrorTable = new Table(byId('mirrors'), 'mirror', MIRROR_COLUMNS);
 const brickTable = new Table(byId('bricks'), 'brick', BRICK_COLUMNS);
 const clientTable = new Table(byId('clients'), 'client', CLIENT_COLUMNS);
 
@@ -124,6 +152,10 @@ export function showInventory({volumes, bricks, clients}, activity, filter) {
   const withSnapshots = volumes.flatMap(({name, snapshots}) => snapshots ? [{...snapshots, volume: name}] : []);
   byId('snapshot-section').hidden = withSnapshots.length === 0;
   snapshotTable.show(withSnapshots);
+
+  const mirrors = volumes.flatMap(mirrorRows);
+  byId('mirror-section').hidden = mirrors.length === 0;
+  mirrorTable.show(mirrors);
 
   const words = filter.toLowerCase().split(' ');
   const matching = bricks.filter((brick) => {

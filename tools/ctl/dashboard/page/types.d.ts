@@ -24,7 +24,7 @@ interface Overview {
 }
 
 interface Peer { name: string; address: string; role: string; state: 'up' | 'down' | 'unknown' }
-interface Volume { name: string; started: boolean; snapshots?: Snapshots }
+interface Volume { name: string; started: boolean; snapshots?: Snapshots; mirroring?: Mirroring }
 interface Client { id: string; volume: string; host: string; encryption: string }
 interface Finding { severity: 'error' | 'warning'; node: string; what: string; mend: string }
 interface ClusterEvent { time: string; node: string; type: string; data: Record<string, unknown> }
@@ -49,6 +49,14 @@ interface Quota { volume: string; path: string; bytes: QuotaGauge; objects: Quot
 interface Snapshots {
   count: number; broken: number; age_s: Figure; bytes: number; inodes: number; schedule: string; missed: boolean;
 }
+
+/** What both sites know about a mirror. `name` is that of the volume at this site. */
+interface MirrorLink { name: string; snapshot: string; lag_s: Figure; late: boolean; error: string }
+interface Mirroring {
+  mirrors: (MirrorLink & {volume: string; state: string; needs_repair: boolean; round?: {bytes_left: number}})[];
+  followers: (MirrorLink & {key_name: string; bytes_left: number})[];
+}
+interface MirrorRow extends MirrorLink { peer: string; state?: string; needs_repair?: boolean; bytes_left: Figure }
 
 interface Task {
   volume: string; kind: string; running: boolean; auto_commit: boolean;
