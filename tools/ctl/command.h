@@ -61,6 +61,7 @@ void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<con
 struct Place;
 void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
 void add_snapshot_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
+void add_mirror_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
 // peer, pool, get-state
 void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
 // status, backup, restore, events, webhook, doctor

@@ -114,6 +114,15 @@ void add_verbs(CLI::App& noun, Chosen& chosen, const std::shared_ptr<Place>& pla
   }
 }
 
+Verb with_title(const std::string& noun, Verb verb) {
+  verb.run = [title = noun + " " + verb.name, run = verb.run](const Place& place, const VerbLine& line) {
+    return run(place, line).map_error([&](const std::string& why) {
+      return why.starts_with(title) ? why : title + ": failed: " + why;
+    });
+  };
+  return verb;
+}
+
 Arguments positional_words(const CLI::App& command) {
   Arguments words;
   for (const CLI::Option* option : command.get_options()) {

@@ -53,6 +53,8 @@ CLI::App& add_noun(CLI::App& app, const std::string& name, const std::string& su
 // `place` may be null if all of them run locally.
 void add_verbs(CLI::App& noun, Chosen& chosen, const std::shared_ptr<Place>& place, const std::vector<Verb>& verbs,
                const char* group = "Verbs");
+// Returns a verb that puts "NOUN VERB: failed: " before its errors.
+Verb with_title(const std::string& noun, Verb verb);
 
 // The arguments that `command` has parsed, without flags.
 Arguments positional_words(const CLI::App& command);

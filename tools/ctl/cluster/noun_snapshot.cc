@@ -118,22 +118,12 @@ std::vector<Verb> glusterfs_snapshot_verbs() {
           {.name = "clone", .forms = {"[ARGUMENTS...]"}, .run = refuse_snapshot_clone}};
 }
 
-// Puts the verb's name before its errors.
-Verb with_snapshot_title(Verb verb) {
-  verb.run = [title = "snapshot " + verb.name, run = verb.run](const Place& place, const VerbLine& line) {
-    return run(place, line).map_error([&](const std::string& why) {
-      return why.starts_with(title) ? why : title + ": failed: " + why;
-    });
-  };
-  return verb;
-}
-
 }  // namespace
 
 void add_snapshot_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
   CLI::App& noun = add_noun(app, "snapshot", "Take, compare and restore snapshots of volumes");
   for (const auto verbs : {own_snapshot_verbs, glusterfs_snapshot_verbs}) {
-    for (const Verb& verb : verbs()) add_verbs(noun, chosen, place, {with_snapshot_title(verb)});
+    for (const Verb& verb : verbs()) add_verbs(noun, chosen, place, {with_title("snapshot", verb)});
   }
 }
 

@@ -143,6 +143,7 @@ int run_voldctl(std::vector<std::string> words) {
   add_cluster_commands(app, chosen, place);
   add_volume_commands(app, chosen, place);
   add_snapshot_commands(app, chosen, place);
+  add_mirror_commands(app, chosen, place);
   add_peer_commands(app, chosen, place);
   add_dashboard_command(app, chosen, place);
 #endif

@@ -10,8 +10,9 @@ namespace {
 // A new verb does not take over an abbreviation that scripts may use. So the verbs of the first releases have
 // precedence, and then those of each later one.
 std::string expand_verb(std::string word, const std::set<std::string>& names) {
-  const std::vector<std::set<std::string>> added_later = {{"hand-over", "min-in-sync", "promote", "snapshot"},
-                                                          {"export-glusterfs", "import-glusterfs", "run-job"}};
+  const std::vector<std::set<std::string>> added_later = {
+      {"hand-over", "min-in-sync", "promote", "snapshot"},
+      {"export-glusterfs", "import-glusterfs", "mirror", "run-job"}};
   for (size_t known = 0; known <= added_later.size() && !names.contains(word); ++known) {
     std::set<std::string> preferred = names;
     for (const auto& verbs : std::span(added_later).subspan(known))

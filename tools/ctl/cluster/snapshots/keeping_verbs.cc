@@ -103,6 +103,14 @@ void note_snapshot_costs(const Place& place, Report& report) {
   add_note(report, kSnapshotCosts);
 }
 
+Explained<Snapshot> take_unless_mirror(const dht::VolumeMap& map, dht::Volume& volume, const dht::NewSnapshot& wanted) {
+  const auto found = kMirrorOption.in(map.options) ? dht::list_snapshots(volume) : dht::MergedSnapshotList();
+  if (found && found->is_authoritative && found->list.mirroring.is_read_only)
+    return explain("Volume " + map.name +
+                   " is a read-only mirror, which gets its snapshots from its source. Take the snapshot there.");
+  return dht::take_snapshot(volume, wanted);
+}
+
 Explained<void> delete_chosen(const VolumeSnapshots& from, std::atomic<size_t>& deleted) {
   if (from.chosen.empty()) return {};
   const auto volume = open_as_server(*from.volume);
@@ -141,9 +149,10 @@ Explained<Report> create_snapshot(const Place& place, const VerbLine& line) {
   if (!prepared) return explain(prepared.error());
 
   const Progress progress(place.quiet(), [] { return "snapshot create: waiting for the bricks"; });
-  const auto taken = check_started(*prepared->volume)
-                         .and_then([&] { return open_as_server(*prepared->volume); })
-                         .and_then([&](const auto& volume) { return dht::take_snapshot(*volume, wanted); });
+  const auto taken =
+      check_started(*prepared->volume)
+          .and_then([&] { return open_as_server(*prepared->volume); })
+          .and_then([&](const auto& volume) { return take_unless_mirror(prepared->volume->map, *volume, wanted); });
   if (!taken) return prepared->failure(taken.error());
   Report report{"snapshot create: " + taken->name + ": success\n",
                 {{"snapshot", VolumeSnapshots{prepared->volume}.json_of(*taken)}}};

@@ -1,10 +1,8 @@
 #include <atomic>
-#include <csignal>
 #include <ctime>
 #include <optional>
 
 #include "brick/base/config/snapshot_schedule.h"
-#include "brick/base/mutex.h"
 #include "brick/base/text/user_text.h"
 #include "dht/restore/diff.h"
 #include "dht/restore/restore.h"
@@ -16,32 +14,12 @@
 #include "tools/ctl/cluster/settings/quota_verbs.h"
 #include "tools/ctl/cluster/snapshots/catalog.h"
 #include "tools/ctl/cluster/snapshots/snapshot_verbs.h"
+#include "tools/ctl/cluster/snapshots/watched_restore.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
 namespace {
-
-// While it lives, the first Ctrl-C is only noted. A second one ends the program.
-class NotedInterrupt {
- public:
-  NotedInterrupt() {
-    has_come_ = false;
-    struct sigaction action {};
-    action.sa_handler = [](int) { has_come_ = true; };
-    action.sa_flags = SA_RESETHAND | SA_RESTART;
-    ::sigaction(SIGINT, &action, &before_);
-  }
-  ~NotedInterrupt() { ::sigaction(SIGINT, &before_, nullptr); }
-  NotedInterrupt(const NotedInterrupt&) = delete;
-  NotedInterrupt& operator=(const NotedInterrupt&) = delete;
-
-  bool has_come() const { return has_come_; }
-
- private:
-  static inline std::atomic<bool> has_come_ = false;
-  struct sigaction before_ {};
-};
 
 Explained<std::unique_ptr<dht::Volume>> open_to_read_chosen(const VolumeSnapshots& from) {
   for (const Snapshot& each : from.chosen) {
@@ -193,40 +171,6 @@ std::string question_of_restore(const VolumeSnapshots& from, const dht::RestoreP
          " Do you want to continue?";
 }
 
-// Shows the progress of one pass of a restore, and lets Ctrl-C end it.
-class WatchedRestore {
- public:
-  explicit WatchedRestore(const Place& place) : progress_(place.quiet(), [this] { return describe(); }) {}
-
-  dht::RestoreOptions watching(dht::RestoreOptions options) {
-    options.progress = [this](const dht::RestoreProgress& now) {
-      const MutexLock lock(mutex_);
-      latest_ = now;
-      return !interrupt_.has_come();
-    };
-    return options;
-  }
-
-  Explained<Report> failure(const std::string& why) const {
-    if (interrupt_.has_come()) return Report{"", {{"error", why}}, why, kExitInterrupted};
-    return explain(why);
-  }
-
- private:
-  std::string describe() {
-    const MutexLock lock(mutex_);
-    if (latest_.phase == dht::RestorePhase::kComparing)
-      return fmt::format("snapshot restore: compared {} of {}", latest_.done, latest_.total);
-    return fmt::format("snapshot restore: step {} of {}, {} copied", latest_.done, latest_.total,
-                       bytes_text(latest_.copied_bytes));
-  }
-
-  Mutex<LockLevel::kLeaf> mutex_;
-  dht::RestoreProgress latest_ GUARDED_BY(mutex_);
-  const NotedInterrupt interrupt_;
-  const Progress progress_;
-};
-
 }  // namespace
 
 Explained<Report> show_snapshot_diff(const Place& place, const VerbLine& line) {
@@ -262,6 +206,11 @@ Explained<Report> restore_from_snapshot(const Place& place, const VerbLine& line
   const auto catalog = SnapshotCatalog::of_names(place, line.all("SNAPSHOT"));
   if (!catalog) return explain(catalog.error());
   const VolumeSnapshots& from = catalog->volumes[0];
+  if (from.found.list.mirroring.is_read_only)
+    return explain(fmt::format(
+        "Volume {0} is a read-only mirror, so it cannot be restored. Copy the files from .snaps to another place, or "
+        "first make the volume writable with `voldctl mirror promote {0}`.",
+        from.name()));
   const auto volume = catalog->check_complete().and_then([&] { return open_to_read_chosen(from); });
   if (!volume) return explain(volume.error());
   dht::RestoreOptions options{
