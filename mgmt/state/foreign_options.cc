@@ -38,7 +38,7 @@ constexpr ForeignOptions kForeign[] = {
     {"features.*snapshot*", "off", "Every directory has a .snaps subdirectory, which never appears in listings."},
     {"features.barrier*", "off", "`voldctl snapshot create` pauses changes automatically."},
     {"features.bitrot features.scrub*", "off", "Replicas are verified monthly. btrfs and ZFS check every read."},
-    {"changelog.* geo-replication.*", "off", "Use rsync to copy the volume through a mount."},
+    {"changelog.* geo-replication.*", "off", "To copy the volume to another site, see `voldctl mirror --help`."},
     {"locks.mandatory-locking features.enforce-mandatory-lock", "off",
      "Locks are advisory, so every program that accesses a file must lock it."},
     {"cluster.nufa cluster.switch* cluster.extra-hash-regex", "off",

@@ -30,7 +30,7 @@ def check_missing_features(node):
         ("snapshot clone copy monday", 0, "cannot clone a snapshot"),
         ("volume quota vol list", 2, "Quota is disabled"),
         ("volume heal vol info", 234, "nothing to heal"),
-        ("volume geo-replication status", 2, "no geo-replication"),
+        ("volume geo-replication vol remote::copy start", 2, "voldctl mirror start COPY"),
         ("volume create r disperse 2 node1:/srv/r node2:/srv/r", 0, "`disperse`"),
         ("volume create r transport rdma node1:/srv/r", 0, "only the transport tcp"),
         ("volume status vol mem", 0, "no status of mem"),

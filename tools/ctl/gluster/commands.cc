@@ -44,6 +44,7 @@ constexpr Command kCommands[] = {
     {"volume create", volume_create, 2, kAny,
      "<NEW-VOLNAME> [replica <COUNT> [arbiter 1]] [transport tcp] <NEW-BRICK> ... [force]"},
     {"volume delete", volume_delete, 1, 1, "<VOLNAME>"},
+    {"volume geo-replication", volume_geo_replication, 1, kAny, "[<VOLNAME> [<SECONDARY-URL>]] status [detail]"},
     {"volume get", volume_get, 2, 2, "<VOLNAME|all> <key|all>"},
     {"volume heal", volume_heal, 1, kAny,
      "<VOLNAME> [enable | full | statistics heal-count | info [summary | split-brain]]"},
@@ -85,7 +86,6 @@ constexpr MissingCommand kMissingCommands[] = {
     {"volume barrier", "voldfs has no barrier. The option features.read-only stops changes."},
     {"volume bitrot", "voldfs verifies replicas monthly, or at once with `voldctl volume heal NAME verify`."},
     {"volume clear-locks", "In voldfs, locks end with the mount that holds them."},
-    {"volume geo-replication", "voldfs has no geo-replication. Copy from a mount with rsync."},
     {"volume statedump", "voldfs writes no state dumps. See voldctl get-state, and /metrics in voldmgmt(8)."},
     {"volume sync", "voldfs needs no sync: a node that has lost its state gets it back by itself."},
 };

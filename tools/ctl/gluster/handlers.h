@@ -19,6 +19,7 @@ Handler volume_get, volume_set, volume_reset;                                   
 Handler volume_rebalance, remove_brick;                                                  // tasks.cc
 Handler volume_profile, volume_top;                                                      // profile.cc
 Handler volume_quota, volume_inode_quota;                                                // quota.cc
+Handler volume_geo_replication;                                                          // geo_replication.cc
 Handler snapshot_create, snapshot_delete, snapshot_restore, snapshot_config;             // snapshots.cc
 Handler snapshot_list, snapshot_info, snapshot_status, snapshot_diff;                    // snapshots.cc
 Handler snapshot_activate, snapshot_deactivate, snapshot_clone;                          // snapshots.cc
