@@ -118,7 +118,7 @@ Explained<void> reach_root(const Namespace& ns, uint32_t wait_ms) {
   } while (boottime_ms() < begin + wait_ms);
   return explain(fmt::format(
       "No brick of volume {} is available (last attempt: {}). Check that the bricks are running, and that the volume "
-      "map and the secret belong to this volume.",
+      "map and the secret belong to this volume. A key stops working when it is revoked.",
       map->name, why));
 }
 

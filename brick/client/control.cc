@@ -184,7 +184,7 @@ void Control::go_down(Error error) {
     spdlog::warn("brick_down brick={} ordinal={} error={}", address_.brick.hex(), address_.ordinal, error.code);
   if (is_news && (error.code == EACCES || error.code == wire::kAddressRefused || error.code == wire::kTlsRequired)) {
     spdlog::warn("access_refused brick={} ordinal={} reason=\"{}\"", address_.brick.hex(), address_.ordinal,
-                 error.code == EACCES ? "the brick has another secret; after a rotation, replace the secret's file"
+                 error.code == EACCES ? "the brick has another secret, or the key is revoked; replace the secret's file"
                                       : wire::connect_error_text(error));
   }
 }

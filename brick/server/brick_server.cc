@@ -155,6 +155,7 @@ struct BrickServer::Impl : LeaseTeller {
   void housekeeping_loop();
   void housekeep();
   void end_sessions_of_older_mounts();
+  void end_sessions_of_revoked_keys();
   void wake_housekeeping();
   void heed_lock_timeout();
   bool has_lock_timeout(const Session& session, int64_t length_ms) const;
@@ -501,6 +502,17 @@ void BrickServer::Impl::end_sessions_of_older_mounts() {
   }
 }
 
+// Their clients cannot come back, so nobody should wait for their locks.
+void BrickServer::Impl::end_sessions_of_revoked_keys() {
+  const auto policy = access.policy();
+  if (!policy->keys.was_ever_used()) return;
+  for (const auto& session : sessions.all()) {
+    if (!policy->keys.is_revoked(session->key_number())) continue;
+    spdlog::info("session_revoked session={} key={} peer={}", session->id(), session->key_number(), session->peer());
+    sessions.end(session);
+  }
+}
+
 void BrickServer::Impl::heed_lock_timeout() {
   lock_timeout.reset();
   const auto seconds = lock_timeout_s(store->map_options());
@@ -523,6 +535,7 @@ bool BrickServer::Impl::has_lock_timeout(const Session& session, int64_t length_
 void BrickServer::Impl::advance_timers() {
   metrics.sessions_expired.fetch_add(sessions.expire(lock_timeout));
   if (store->has_moves()) end_sessions_of_older_mounts();
+  end_sessions_of_revoked_keys();
   grace->advance();
   if (boottime_ms() >= next_tombstone_sweep_ms) {
     next_tombstone_sweep_ms = boottime_ms() + kTombstoneSweepMs;

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "brick/base/config/map_order.h"
+#include "brick/base/config/named_keys.h"
 #include "brick/base/config/quota_table.h"
 #include "brick/base/config/replica_entry.h"
 #include "brick/base/enum_words.h"
@@ -69,6 +70,7 @@ struct VolumeMap {
   // loses it again.
   std::optional<Task> task;
   QuotaTable quotas;
+  KeyList keys;
 
   // A sentence says what is wrong and where. Unknown keys are kept out; a newer `format` is refused.
   static Explained<VolumeMap> parse(std::string_view json);

@@ -303,6 +303,9 @@ VolumeMap parse_document(const json& json_document) {
   auto quotas = QuotaTable::of_map(json_document);
   if (!quotas) throw Flaw{"The map: " + quotas.error() + '.'};
   map.quotas = std::move(*quotas);
+  auto keys = KeyList::of_map(json_document);
+  if (!keys) throw Flaw{"The map: " + keys.error() + '.'};
+  map.keys = std::move(*keys);
   if (is_required(document, kMoves)) map.task = parse_task(document.at("task"), map);
   if (map.is_replicated() && !is_required(document, kRequiresReplicas))
     document.refuse("requires", "does not contain \"replicas\", although a brick has replicas");
@@ -366,6 +369,7 @@ std::string VolumeMap::to_json() const {
   for (const auto& [key, value] : options) document["options"][key] = value;
   if (!started) document["started"] = false;
   if (quotas.was_ever_enabled()) document["quotas"] = quotas.to_json();
+  if (keys.was_ever_used()) document["keys"] = keys.to_json();
   if (task) {
     document["requires"].push_back(kMoves);
     document["task"] = task_to_json(*task);

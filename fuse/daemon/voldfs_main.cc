@@ -171,6 +171,9 @@ Explained<void> open_tree(Job& job, Mount& mount) {
   auto volume = open_volume(job);
   if (!volume) return explain(std::move(volume.error()));
   mount.volume = std::move(*volume);
+  if (snapshot.empty() && has_snapshots_key(*mount.volume))
+    return explain("This key can only read the snapshots of volume " + mount.volume->map()->name +
+                   ". Mount a snapshot with -o snapshot=NAME, or use a key with full rights.");
   auto root = find_root(*mount.volume, snapshot.empty() ? path : "");
   if (!root) return explain(std::move(root.error()));
   mount.root = *root;

@@ -76,6 +76,20 @@ bool Snapshots::are_browsable() const {
   return kHasSnapshotsOption.in(map->options) && kUssOption.in(map->options);
 }
 
+// A client cannot tell which key it has, but a brick refuses its status to no other client that has a session.
+bool has_snapshots_key(dht::Volume& volume) {
+  if (!volume.map()->keys.was_ever_used()) return false;
+  dht::Components& parts = volume.components();
+  dht::Caller quick;
+  quick.only_if_up = true;
+  for (const dht::SubvolumeId ordinal : parts.topology.all_ordinals()) {
+    if (!parts.topology.is_up(ordinal)) continue;
+    const auto status = parts.rpc.call(ordinal, wire::Request(wire::Op::kStatus), quick);
+    if (status || status.error().code == EPERM) return !status;
+  }
+  return false;
+}
+
 Result<std::shared_ptr<const SnapshotList>> Snapshots::list(int64_t age_max_ms, const dht::Caller& caller) {
   if (const MutexLock lock(mutex_); list_ && boottime_ms() - listed_ms_ < age_max_ms) return list_;
   dht::Components& parts = volume_.components();

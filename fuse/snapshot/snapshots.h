@@ -67,4 +67,7 @@ class Snapshots {
   std::chrono::nanoseconds list_time_ GUARDED_BY(mutex_){};  // The timestamp that `.snaps` shows, since 1970.
 };
 
+// Whether the volume was opened with a named key that can read nothing but snapshots. It may ask a brick.
+bool has_snapshots_key(dht::Volume& volume);
+
 }  // namespace voldfs::fuse

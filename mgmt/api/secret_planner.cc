@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <ctime>
 
+#include "brick/base/release.h"
 #include "dht/map/secret.h"
 #include "mgmt/api/proposal.h"
 #include "mgmt/host/access_status.h"
@@ -13,6 +14,7 @@ namespace {
 
 constexpr int64_t kRotationDefaultS = 86'400, kRotationMaxS = 365 * kRotationDefaultS;
 constexpr int64_t kSnapshotProbeMs = 3'000;
+constexpr uint32_t kFirstReleaseWithKeys = 0x000500;
 
 // A brick learns the new secret from its own node. Until then it refuses the mounts that have changed over.
 Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const status::Bricks& bricks) {
@@ -49,6 +51,28 @@ Explained<void> check_ready_for_snapshots(const Node& node, const Volume& volume
   return {};
 }
 
+// The first key needs the servers' key on every brick, as the first snapshot does.
+Explained<void> check_ready_for_keys(Proposal& proposal) {
+  const dht::VolumeMap& map = proposal.volume->map;
+  if (!map.started)
+    return explain("Start volume " + map.name + " before you add its first key: voldctl volume start " + map.name +
+                   ".");
+  const std::vector<std::string> silent = proposal.node.peers().find_unreachable();
+  proposal.ask_volume();
+  for (const BrickInstance& brick : instances_of(map)) {
+    const status::Brick& live = proposal.live.of(brick.id);
+    if (!live.online || std::ranges::count(silent, brick.node) != 0)
+      return explain(
+          "Nothing was changed: brick " + name_of(brick) +
+          " or its voldmgmt does not respond. Both must be running for every brick when you add a volume's first key.");
+    if (parse_release(*live.version) < kFirstReleaseWithKeys)
+      return explain("Nothing was changed: brick " + name_of(brick) +
+                     " runs a release older than 0.5.0, which does not support keys. Update voldfs on its server, and "
+                     "restart the brick.");
+  }
+  return {};
+}
+
 }  // namespace
 
 Explained<Json> RotateSecret::propose(Proposal& proposal) {
@@ -77,6 +101,25 @@ Explained<Json> EnableSnapshots::propose(Proposal& proposal) {
     proposal.notes.emplace_back("Bricks running a release older than 0.4.0 can no longer serve this volume.");
   const EnableSnapshots command{proposal.change(), to_hex(random_bytes(dht::kSecretSize))};
   return proposal.commit_within_limits(proposal.entry(command));
+}
+
+Explained<Json> AddKey::propose(Proposal& proposal) {
+  if (auto known = proposal.check_peers_know(kFormatOfKeys); !known) return explain(known.error());
+  const AddKey command{proposal.change(), proposal.request.key_name.value_or(""),
+                       proposal.request.right.value_or(KeyRight::kFull), Id::random(),
+                       to_hex(random_bytes(dht::kSecretSize))};
+  if (!proposal.volume->map.keys.was_ever_used()) {
+    if (auto ready = check_ready_for_keys(proposal); !ready) return explain(ready.error());
+    if (proposal.runs_older_programs())
+      proposal.notes.emplace_back("Bricks running a release older than 0.5.0 can no longer serve this volume.");
+  }
+  return proposal.commit_within_limits(proposal.entry(command));
+}
+
+// A brick that does not respond is no obstacle, because shutting a client out must not wait for it.
+Explained<Json> RevokeKey::propose(Proposal& proposal) {
+  if (auto known = proposal.check_peers_know(kFormatOfKeys); !known) return explain(known.error());
+  return proposal.commit(RevokeKey{proposal.change(), proposal.request.key_name.value_or("")});
 }
 
 }  // namespace voldfs::mgmt

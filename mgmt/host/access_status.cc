@@ -51,10 +51,24 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
   }
 }
 
+void examine_keys(const dht::VolumeMap& map, const dht::BrickEntry& brick, const status::Brick& live, Json& findings) {
+  if (!live.online || *live.key_changes == map.keys.changes()) return;
+  findings.push_back(finding(
+      "warning", "maps",
+      fmt::format(
+          "Brick {} of volume {} has other keys than this server. It may admit a revoked key, or refuse a new one.",
+          name_of(brick), map.name),
+      "Start voldmgmt on " + brick.node +
+          " if it is not running. If you have just restored a backup, restore it again while all servers run."));
+}
+
 void examine_volume_access(const dht::VolumeMap& map, const status::Bricks& all_bricks, AccessReport& report) {
   status::Bricks bricks;
-  for (const BrickInstance& brick : instances_of(map))
-    examine_rules(map, brick, bricks[brick.id.uuid()] = all_bricks.of(brick.id), report.findings);
+  for (const BrickInstance& brick : instances_of(map)) {
+    const status::Brick& live = bricks[brick.id.uuid()] = all_bricks.of(brick.id);
+    examine_rules(map, brick, live, report.findings);
+    examine_keys(map, brick, live, report.findings);
+  }
   if (const auto hosts = mounts_with_previous_secret(bricks); !hosts.empty()) {
     report.findings.push_back(
         finding("warning", "bricks",
@@ -87,7 +101,8 @@ Explained<void> check_no_older_brick(const Volume& volume, const status::Bricks&
   return {};
 }
 
-std::set<std::string> hosts_of_mounts(const status::Bricks& bricks, bool (*is_wanted)(const status::Client& client)) {
+std::set<std::string> hosts_of_mounts(const status::Bricks& bricks,
+                                      const std::function<bool(const status::Client&)>& is_wanted) {
   std::set<std::string> hosts;
   for (const auto& [id, live] : bricks) {
     for (const status::Client& client : *live.clients) {

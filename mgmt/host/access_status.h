@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <set>
 #include <string>
 
@@ -14,7 +15,8 @@ bool is_older_brick(const status::Brick& live);
 // Fails if a brick of the volume is an older one. `lack` continues the words "an older voldbrick, which".
 Explained<void> check_no_older_brick(const Volume& volume, const status::Bricks& bricks, const std::string& lack);
 
-std::set<std::string> hosts_of_mounts(const status::Bricks& bricks, bool (*is_wanted)(const status::Client& client));
+std::set<std::string> hosts_of_mounts(const status::Bricks& bricks,
+                                      const std::function<bool(const status::Client&)>& is_wanted);
 // The hosts of the mounts that run a release without TLS.
 std::set<std::string> older_mounts(const status::Bricks& bricks);
 // The hosts of the mounts that have not shown the current secret.

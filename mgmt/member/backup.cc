@@ -31,7 +31,7 @@ Explained<std::shared_ptr<Volume>> volume_from_brick(const std::string& director
   auto volume = std::make_shared<Volume>();
   volume->map = std::move(*map);
   volume->secret = secret_digits(*secret);
-  // Without it, the next snapshot makes a new one.
+  // Without it, the next snapshot or named key makes a new one.
   volume->servers_key = secret_digits(read_secret_text(own + kServersKeyFile).value_or(Secret()));
   volume->created = ::time(nullptr);
   return volume;
@@ -258,9 +258,18 @@ void keep_snapshots(ClusterState& backup, const dht::VolumeMap& later, const std
   auto kept = std::make_shared<Volume>(*volume);
   kept->servers_key = servers_key;
   for (const char* key : {kSnapshotsOption, kSnapshotKeepOption, kUssOption.key}) {
+    if (later.keys.was_ever_used() && !kHasSnapshotsOption.in(later.options)) break;  // The key is not for snapshots.
     kept->map.options.erase(key);
     if (later.options.contains(key)) kept->map.options[key] = later.options.at(key);
   }
+  backup.volumes[kept->map.name] = kept;
+}
+
+void keep_named_keys(ClusterState& backup, const dht::VolumeMap& later) {
+  const Volume* const volume = volume_with_id(backup, later.volume);
+  if (!volume || later.keys.is_kept_by(volume->map.keys)) return;
+  auto kept = std::make_shared<Volume>(*volume);
+  kept->map.keys.merge(later.keys);
   backup.volumes[kept->map.name] = kept;
 }
 

@@ -39,6 +39,9 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
 // snapshots. Does nothing without a key. Call it after keep_growth().
 void keep_snapshots(ClusterState& backup, const dht::VolumeMap& later, const std::string& servers_key);
 
+// Gives the backup's volume the named keys that `later` has added, and takes away those that it has revoked.
+void keep_named_keys(ClusterState& backup, const dht::VolumeMap& later);
+
 // Brings up to date which instances of the backup are made, converting or offline. Call it after keep_growth(). A
 // founder that `known` does not have counts as made, so that it never founds its set again on an empty disk.
 void keep_instance_states(ClusterState& backup, const ClusterState& known);

@@ -24,6 +24,7 @@ Explained<void> keep_growth_of_bricks(ClusterState& backup, const Json& found, c
     if (!map) return explain(map.error());
     if (auto kept = keep_growth(backup, *map, known); !kept) return kept;
     keep_snapshots(backup, *map, found.value("servers_keys", Json::object()).value(map->volume.uuid(), ""));
+    keep_named_keys(backup, *map);
   }
   return {};
 }
@@ -87,6 +88,7 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
     for (const auto& [name, volume] : known->volumes) {
       if (auto kept = keep_growth(*backup, volume->map, *known); !kept) return explain(kept.error());
       keep_snapshots(*backup, volume->map, volume->servers_key);
+      keep_named_keys(*backup, volume->map);
     }
     const auto missing = compare_with_bricks(*backup, made);
     if (!missing) return explain(missing.error());

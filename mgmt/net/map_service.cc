@@ -61,6 +61,22 @@ class MapQuestion {
         return secret;
       }
     }
+    return find_named_key(hello, state);
+  }
+
+  // Sets volume_ and is_snapshots_only_.
+  Result<Secret> find_named_key(const wire::HelloBody& hello, const ClusterState& state) {
+    for (const auto& [name, volume] : state.volumes) {
+      if (volume->map.keys.valid.empty()) continue;
+      const Secret servers_key = parse_secret_text(volume->servers_key, "").value_or(Secret());
+      for (const NamedKey& key : volume->map.keys.valid) {
+        Secret secret = key.secret(servers_key);
+        if (!wire::is_marked(std::to_array(hello.nonce), secret)) continue;
+        volume_ = volume;
+        is_snapshots_only_ = key.right == KeyRight::kSnapshots;
+        return secret;
+      }
+    }
     return fail(EACCES);
   }
 
@@ -110,6 +126,7 @@ class MapQuestion {
   }
 
   Result<MapService::ClaimLimit> claim_limit_in(const wire::RequestView& request) const {
+    if (is_snapshots_only_) return fail(EPERM);
     const auto body = request.as<wire::QuotaBody>();
     if (request.op() != wire::Op::kQuota || !body || body->query != wire::QuotaQuery::kLimitClaim) return fail(EPERM);
     const auto bytes = wire::parse_array<uint64_t>(request.data);
@@ -121,6 +138,7 @@ class MapQuestion {
   const std::string client_;
   int64_t deadline_us_ = monotonic_us() + kMapQuestionMs * 1000;
   VolumePtr volume_;
+  bool is_snapshots_only_ = false;
   std::unique_ptr<wire::TlsSession> tls_;
 };
 

@@ -10,10 +10,10 @@
 
 namespace voldfs::mgmt {
 
-// Gives a mount the map of the volume whose secret it proves, so that a node without a brick of that volume can be
-// named. It speaks the bricks' protocol, always with TLS, and answers only kMapGet and QuotaQuery::kLimitClaim. It does
-// not share their map port, where a daemon that hangs would swallow connections that a brick could answer. Serves until
-// it is destroyed.
+// Gives a mount the map of the volume whose secret or named key it proves, so that a node without a brick of that
+// volume can be named. It speaks the bricks' protocol, always with TLS, and answers only kMapGet and
+// QuotaQuery::kLimitClaim. It does not share their map port, where a daemon that hangs would swallow connections that a
+// brick could answer. Serves until it is destroyed.
 class MapService {
  public:
   using State = std::function<std::shared_ptr<const ClusterState>()>;  // any thread

@@ -41,6 +41,11 @@ bool Volume::is_made(const dht::BrickEntry& brick) const {
   return !brick.replicas.empty();
 }
 
+bool Volume::has_snapshots() const {
+  // Without named keys, only snapshots can have made the servers' key.
+  return !servers_key.empty() && (!map.keys.was_ever_used() || kHasSnapshotsOption.in(map.options));
+}
+
 void Volume::forget(const Id& instance) {
   owners.erase(instance);
   for (std::set<Id>* instances : {&ready, &converting, &offline}) instances->erase(instance);

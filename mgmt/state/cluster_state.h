@@ -96,7 +96,7 @@ struct Volume {
   int64_t created = 0;      // seconds since 1970, of the proposer's clock
   TaskNotes task_notes;
   PreviousSecret previous;
-  std::string servers_key;  // 64 hexadecimal digits; empty: snapshots are off
+  std::string servers_key;  // 64 hexadecimal digits; empty: it has never had snapshots or named keys
   Json migration;           // {stage, plan?} of an import or export (migration.h); null: there is none
   KeptText text;  // its JSON, compact
 
@@ -104,6 +104,8 @@ struct Volume {
     const auto owner = owners.find(brick.id);
     return owner != owners.end() && owner->second == peer;
   }
+  // Whether snapshots are enabled, and the servers' key protects them.
+  bool has_snapshots() const;
   // What a brick wants to see before it takes a map or a command.
   const std::string& secret_for_changes() const { return servers_key.empty() ? secret : servers_key; }
   std::vector<BrickInstance> instances_on(const Id& peer) const;
@@ -122,6 +124,7 @@ inline constexpr size_t kVolumesMax = 4096;
 inline constexpr size_t kBricksPerVolumeMax = 1023;  // ordinals end there
 inline constexpr size_t kLayoutsPerVolumeMax = 4096;  // no program reads a map with more
 inline constexpr size_t kPortsPerPeer = 4096;        // from brick_port_first up
+inline constexpr size_t kKeysPerClusterMax = 4096;  // the map port tries all of them in a handshake
 inline constexpr size_t kNameMax = 63;
 inline constexpr size_t kOptionValueMax = 4096;
 inline constexpr size_t kRememberedMax = 1024;  // commands whose result is kept for a retry
@@ -138,6 +141,7 @@ inline constexpr uint32_t kFormatOfQuotas = 6;    // volume-quota
 inline constexpr uint32_t kFormatOfNesting = 7;   // quotas that nest
 inline constexpr uint32_t kFormatOfSnapshots = 8;  // volume-enable-snapshots
 inline constexpr uint32_t kFormatOfMigration = 9;  // volume-import, volume-set-migration
+inline constexpr uint32_t kFormatOfKeys = 9;       // volume-add-key, volume-revoke-key
 inline constexpr uint32_t kCommandsFormat = kFormatOfMigration;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a

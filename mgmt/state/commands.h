@@ -36,8 +36,10 @@ struct Request {
   Maybe<std::map<std::string, uint64_t>> weights{};
   Maybe<OptionValues> options{};
   Maybe<OpenEnum<QuotaAction>> action{};
+  Maybe<std::string> key_name{};
+  Maybe<OpenEnum<KeyRight>> right{};
   VOLDFS_FIELDS(id, volume, volume_id, bricks, keys, to, path, url, force, fix_layout, auto_commit, only_raise, replica,
-                arbiter, limit, percent, period_s, weights, options, action);
+                arbiter, limit, percent, period_s, weights, options, action, key_name, right);
 };
 
 // What several commands have in common.
@@ -240,6 +242,24 @@ struct ChangeQuota : VolumeChange {
   static Planner propose;
 };
 
+// Named keys (key_commands.cc).
+
+struct AddKey : VolumeChange {
+  std::string key_name;
+  OpenEnum<KeyRight> right;
+  Id salt;
+  std::string servers_key;  // It is ignored if the volume has one.
+  VOLDFS_COMMAND_AFTER(VolumeChange, key_name, right, salt, servers_key);
+  void describe(const ClusterState& before, Json& event) const;
+  static Planner propose;
+};
+struct RevokeKey : VolumeChange {
+  std::string key_name;
+  VOLDFS_COMMAND_AFTER(VolumeChange, key_name);
+  void describe(const ClusterState& before, Json& event) const;
+  static Planner propose;
+};
+
 // The movers' tasks (task_commands.cc). `task` is the id for a new one, and `leaving` has the ids of bricks.
 
 struct RebalanceStart : VolumeChange {
@@ -382,6 +402,8 @@ inline constexpr std::tuple kCommands{
     CommandRow<RotateSecret>{"volume-rotate-secret", "volume.secret-rotated", From::kUser},
     CommandRow<RotateSecretFinish>{"volume-rotate-secret-finish", "volume.rotation-finished", From::kUser},
     CommandRow<EnableSnapshots>{"volume-enable-snapshots", "volume.snapshots-enabled", From::kUser, Grows::kOptions},
+    CommandRow<AddKey>{"volume-add-key", "volume.key-added", From::kUser, Grows::kBricks},
+    CommandRow<RevokeKey>{"volume-revoke-key", "volume.key-revoked", From::kUser},
     CommandRow<ChangeQuota>{"volume-quota", "volume.quota-changed", From::kUser},
     CommandRow<RebalanceStart>{"volume-rebalance-start", "volume.task-started", From::kUser},
     CommandRow<RebalanceStop>{"volume-rebalance-stop", "volume.task-stopped", From::kUser},

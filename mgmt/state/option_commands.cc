@@ -20,9 +20,10 @@ Explained<void> check_option_format(ClusterState& state, const Maybe<std::vector
 Json publish_options(ClusterState& state, Volume changed) {
   // Before that format, a peer may apply this entry without knowing of aliases.
   if (state.commands_format >= kFormatOfAccess) drop_stale_aliases(changed.map.options);
-  if (!changed.servers_key.empty()) changed.map.options[kSnapshotsOption] = "on";     // no reset ends that
+  const VolumePtr before = state.volume(changed.map.name);
+  if (before->has_snapshots()) changed.map.options[kSnapshotsOption] = "on";          // no reset ends that
   if (!changed.migration.is_null()) set_stage(changed, stage_of(changed.migration));  // nor the mark of a migration
-  const bool already = changed.map.options == state.volume(changed.map.name)->map.options;
+  const bool already = changed.map.options == before->map.options;
   publish(state, std::move(changed));
   return done(already);
 }

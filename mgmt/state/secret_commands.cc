@@ -41,10 +41,10 @@ Explained<Json> RotateSecretFinish::apply(ClusterState& state) const {
 Explained<Json> EnableSnapshots::apply(ClusterState& state) const {
   auto target = volume_to_change(state, *this, kFormatOfSnapshots);
   if (!target) return explain(target.error());
-  if (!target->servers_key.empty()) return done(true);
+  if (target->has_snapshots()) return done(true);
   const auto parsed = parse_secret_text(servers_key, "The servers' key");
   if (!parsed) return explain(parsed.error());
-  target->servers_key = secret_digits(*parsed);
+  if (target->servers_key.empty()) target->servers_key = secret_digits(*parsed);
   OptionValues& options = target->map.options;
   options[kSnapshotsOption] = "on";
   // Earlier releases have stored it as it was typed, and mounts read only "on" and "off".

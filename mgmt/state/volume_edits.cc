@@ -45,6 +45,7 @@ Explained<void> require_format(ClusterState& state, const std::vector<uint64_t>&
 }
 
 uint32_t format_of_map(const dht::VolumeMap& map) {
+  if (map.keys.was_ever_used()) return kFormatOfKeys;
   if (kHasSnapshotsOption.in(map.options)) return kFormatOfSnapshots;
   if (map.quotas.nests) return kFormatOfNesting;
   if (map.quotas.was_ever_enabled()) return kFormatOfQuotas;

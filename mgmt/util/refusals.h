@@ -16,6 +16,11 @@ inline std::string no_volume(const std::string& name) {
   return "Volume " + name + " does not exist. To list the volumes, run: voldctl volume list.";
 }
 
+inline std::string no_key(const std::string& volume, const std::string& name) {
+  return "Volume " + volume + " has no key named " + name + ". To list its keys, run: voldctl volume key " + volume +
+         " list.";
+}
+
 inline std::string no_peer(const std::string& name) {
   return name + " is not a peer of this cluster. To list the peers, run: voldctl pool list.";
 }

@@ -55,7 +55,7 @@ void take_slot_file(Value value) {
   constexpr uint32_t kSlots = 2;
   store::Bytes bytes(server::kSlotFileHeader + kSlots * server::kSlotBytes);
   const Id boot = Id::from_bytes(reinterpret_cast<const unsigned char*>("the host's boot."));
-  const server::SlotFileHeader header{server::kSlotFileMagic, 1, Id{}, kSlots, server::kSlotBytes, 0, boot, 1, 0, 0};
+  const server::SlotFileHeader header{server::kSlotFileMagic, 1, Id{}, kSlots, server::kSlotBytes, 0, boot, 1, 0, 0, 0};
   std::memcpy(bytes.data(), &header, sizeof header);
   std::memcpy(bytes.data() + server::kSlotFileHeader, value.data(),
               std::min(value.size(), bytes.size() - server::kSlotFileHeader));

@@ -5,8 +5,8 @@
 
 #include "brick/base/config/keyring.h"
 
-// The servers' key of a volume with snapshots: a secret that no client gets (docs/security.md). A server proves it in
-// the handshake, in the place of the volume's secret. Its files have the form of a secret's.
+// The servers' key of a volume with snapshots or named keys: a secret that no client gets (docs/security.md). A server
+// proves it in the handshake, in the place of the volume's secret. Its files have the form of a secret's.
 namespace voldfs {
 
 inline constexpr char kServersKeyFile[] = "servers-key";  // a brick's copy, in .voldfs

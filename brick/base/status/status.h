@@ -24,9 +24,10 @@ struct Client {
   bool encrypted = false, knows_tls = false, previous_secret = false;
   Optional<std::string> version{};  // empty: before 0.4.0; none: the brick does not know
   bool loses_frames = false;        // its network path to this brick drops large frames
+  Optional<uint64_t> key{};         // The number of its named key, if it uses one.
   VOLDFS_FIELDS(client, host, address, transport, since, lease_left_ms, connections, session, requests, microseconds,
                 bytes_in, bytes_out, reclaiming, internal, follows_moves, encrypted, knows_tls, previous_secret,
-                version, loses_frames);
+                version, loses_frames, key);
 };
 
 // What a mount says of itself while its users suffer.
@@ -234,15 +235,16 @@ struct Brick {
   Optional<Replica> replica{};
   Optional<MoverReport> mover{};
   Optional<std::vector<Job>> jobs{};
-  Optional<Snapshots> snapshots{};  // none: the volume has never had one
+  Optional<Snapshots> snapshots{};   // none: the volume has never had one
+  Optional<uint64_t> key_changes{};  // KeyList::changes() of the named keys that it enforces, if there are any.
   // The counters, which management passes on only if it is asked for them.
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
                 secret_id, version, write_protected, write_protection_error, pid, since, rotation_ends,
                 longest_request_ms, map_version, total_bytes, free_bytes, total_inodes, free_inodes, pinned_files,
-                file_system, unreadable, clients, troubled_mounts, replica, mover, jobs, snapshots, operations,
-                uptime_s, open_files);
+                file_system, unreadable, clients, troubled_mounts, replica, mover, jobs, snapshots, key_changes,
+                operations, uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
   bool has_faulty_disk() const { return disk.has_value() && *disk != DiskHealth::kOk; }

@@ -84,6 +84,11 @@ void GatewayConnection::answer_queries(server::RequestChannel& channel, const Id
   while (const auto request = channel.receive(wire::kDataMax, gateway_deadline(server::kFrameMs))) {
     const auto policy = context_.access.policy();
     if (!policy->keeps(info)) return;
+    if (!policy->key_permits(info, *request)) {
+      wire::ReplyBuilder refusal;
+      if (!channel.answer(request->header, fail(EPERM), refusal, gateway_deadline(server::kSendMs))) return;
+      continue;
+    }
     if (request->op() == wire::Op::kViewGet && context_.handlers.searches != nullptr) {
       // A mount whose path to this replica drops large frames does not count, because this replica could not serve it.
       if (request->header.flags & wire::kRequestFlagLosesFrames) search.reset();

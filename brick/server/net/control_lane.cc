@@ -165,6 +165,8 @@ class ControlLane {
     }
     const auto ack = request.as<wire::AckKeepBody>();
     if (!ack || !session_->recalls_names()) return refuse();
+    // A client that caches nothing gets no recalls. If it could hold names, it could make others wait for it.
+    if (session_->key_number() != 0 && wire::caches_nothing(session_->client())) return refuse();
     if (session_->notifications().is_pending(ack->sequence, wire::Op::kNotifyListing))
       server_.movers.listings.note_listed(ack->directory);
     // In this order, so that a change finds the recall or the hold.

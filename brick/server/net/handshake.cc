@@ -25,6 +25,12 @@ uint64_t features_of(const Peer& peer, bool is_replica) {
          (is_replica ? wire::kFeatureReplicas : 0) | (peer.trusted && !is_replica ? wire::kFeatureDescriptors : 0);
 }
 
+// Sets the version of the UUID, so that wire::caches_nothing() holds.
+Id as_client_without_cache(Id client) {
+  client.bytes[6] = static_cast<uint8_t>((client.bytes[6] & 0x0f) | 0x80);
+  return client;
+}
+
 }  // namespace
 
 Result<void> check_hello(const wire::HelloBody& hello) {
@@ -135,16 +141,31 @@ void Handshake::choose_terms(const wire::HelloBody& hello) {
   // An older client does not tell its secret. One that is running can only have the previous one.
   client_.info.secret = has_current || keyring.previous.empty() ? keyring.current : keyring.previous;
   if (has_key) client_.info.secret = policy->servers_key;
+  if (!client_.info.is_sealed) use_named_key(*policy);
   client_.info.has_previous_secret = policy->is_previous(client_.info.secret);
   client_.info.is_link = hello.kind == ConnectionKind::kPeer;
   if (hello.kind == ConnectionKind::kAsk) client_.info.role = ConnectionInfo::Role::kMonitor;
-  else if (hello.kind == ConnectionKind::kPeer || wire::caches_nothing(hello.client))
+  else if (hello.kind == ConnectionKind::kPeer || (wire::caches_nothing(hello.client) && client_.info.key_number == 0))
     client_.info.role = ConnectionInfo::Role::kInternal;
   client_.info.release = static_cast<uint32_t>(hello.features >> wire::kHelloReleaseShift);
   client_.info.address = peer_.address;
   client_.info.same_host = peer_.same_host;
   client_.info.offers_tls = client_.info.is_sealed && (hello.features & wire::kFeatureTls) != 0;
   client_.info.is_encrypted = policy->encrypts(client_.info);
+}
+
+// Does nothing unless the nonce has the mark of a valid key.
+void Handshake::use_named_key(const AccessPolicy& policy) {
+  for (const auto& [number, secret] : policy.key_secrets) {
+    if (!wire::is_marked(parts_.client_nonce, secret)) continue;
+    client_.info.is_sealed = true;
+    client_.info.secret = secret;
+    client_.info.key_number = number;
+    client_.info.is_snapshots_only = policy.keys.find(number)->right == KeyRight::kSnapshots;
+    // Whatever id it has chosen, such a client gets no grants, and no restart, failover or mover waits for it.
+    if (client_.info.is_snapshots_only) client_.hello.client = as_client_without_cache(client_.hello.client);
+    return;
+  }
 }
 
 Result<void> Handshake::challenge(const wire::HelloBody& hello, wire::ReplyBuilder& reply) {

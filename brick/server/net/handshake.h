@@ -63,6 +63,7 @@ class Handshake {
   Result<void> hello(const wire::RequestView& request, wire::ReplyBuilder& reply);
   Result<void> check_client(const wire::HelloBody& hello) const;
   void choose_terms(const wire::HelloBody& hello);
+  void use_named_key(const AccessPolicy& policy);
   Result<void> challenge(const wire::HelloBody& hello, wire::ReplyBuilder& reply);
   Result<void> auth(const wire::RequestView& request, wire::ReplyBuilder& reply);
 

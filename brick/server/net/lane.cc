@@ -28,6 +28,8 @@ bool may_change(const Operation* operation) {
 // No other request can carry one of these.
 bool is_authorized(const AccessControl& access, const ConnectionInfo& sender, const wire::RequestView& request,
                    wire::ReplyBuilder& refusal) {
+  if (sender.has_limited_key() && !access.policy()->key_permits(sender, request)) return false;
+  if (sender.is_snapshots_only) return true;
   if (request.op() == wire::Op::kMapPut)
     return access.policy()->may_put_map(sender,
                                         {reinterpret_cast<const char*>(request.data.data()), request.data.size()});

@@ -2,11 +2,22 @@
 
 #include <spdlog/spdlog.h>
 
+#include <algorithm>
+
 #include "brick/server/state/limits.h"
 #include "brick/wire/barriers.h"
 #include "brick/wire/echo.h"
 
 namespace voldfs::server {
+namespace {
+
+bool has_too_many_sessions(const Sessions& sessions, const ConnectionInfo& connection) {
+  if (!connection.is_snapshots_only) return false;
+  const auto count = std::ranges::count(sessions.all(), connection.key_number, &Session::key_number);
+  return static_cast<size_t>(count) >= kSessionsOfSnapshotsKeyMax;
+}
+
+}  // namespace
 
 Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& peer, const Authenticated& client,
                                               wire::WelcomeBody& welcome) {
@@ -15,12 +26,15 @@ Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& p
   std::shared_ptr<Session> session;
   if (hello.session != 0) {
     session = server.sessions.find(hello.session, hello.client);
+    // The ids of the session and the client cross the network in the clear, so they prove nothing.
+    if (session && session->key_number() != client.info.key_number) session.reset();
     // A request connection joins what the control connection has made; alone it could not know what it lost.
     if (!session && hello.kind == ConnectionKind::kRequests) return fail(wire::kSessionGone);
     welcome.resumed = session ? 1 : 0;
   }
   if (!session) {
-    auto created = server.sessions.create(hello.client);
+    if (has_too_many_sessions(server.sessions, client.info)) return fail(EUSERS);
+    auto created = server.sessions.create(hello.client, client.info.key_number);
     if (!created) return fail(created.error());
     session = std::move(*created);
     if (server.holds_locks.load() && server.sessions.had_locks(hello.client)) session->file().note_locks();
@@ -37,7 +51,8 @@ Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& p
     session->set_peer(peer.name, client.info);
     session->renew();
     // A client that comes back has dropped all but the names in its kernel. The brick may not know which those are.
-    if (recalls_names && hello.session != 0) server.leases.hold_all_names(session->id());
+    if (recalls_names && hello.session != 0 && !client.info.is_snapshots_only)
+      server.leases.hold_all_names(session->id());
   }
   if (recalls_names) welcome.grants_ms = static_cast<uint16_t>(session->grants_ms());
   welcome.session = session->id();

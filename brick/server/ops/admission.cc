@@ -55,8 +55,7 @@ RequestGate::~RequestGate() {
 }
 
 int RequestGate::check(wire::ReplyBuilder& reply) {
-  if (server_.access.is_read_only() && !wire::caches_nothing(session_.client()) && begins_change(request_))
-    return EROFS;
+  if (server_.access.is_read_only() && !session_.is_internal() && begins_change(request_)) return EROFS;
   if (is_refused_by_mirror(server_, session_, request_)) return EROFS;
   if (!server_.store.has_moves()) return 0;
   if (request_.header.flags & wire::kRequestFlagReclaim) {

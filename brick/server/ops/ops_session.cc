@@ -70,13 +70,14 @@ status::Client client_of(const Session& session) {
           .bytes_in = session.bytes_in,
           .bytes_out = session.bytes_out,
           .reclaiming = session.to_reclaim(),
-          .internal = wire::caches_nothing(session.client()),
+          .internal = session.is_internal(),
           .follows_moves = session.follows_moves(),
           .encrypted = connection.is_encrypted,
           .knows_tls = connection.is_sealed,
           .previous_secret = connection.has_previous_secret,
           .version = known ? release_text(connection.release) : status::Optional<std::string>(),
-          .loses_frames = session.loses_frames()};
+          .loses_frames = session.loses_frames(),
+          .key = session.key_number() != 0 ? uint64_t{session.key_number()} : status::Optional<uint64_t>()};
 }
 
 }  // namespace

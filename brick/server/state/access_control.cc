@@ -41,14 +41,14 @@ void AccessControl::refresh_options() {
   const MutexLock lock(refresh_mutex_);
   AccessPolicy next = *policy_;
   next.apply(directory_.map_document());
-  next.servers_key = keyring_files_.refresh_servers_key(next.has_snapshots);
+  next.servers_key = keyring_files_.refresh_servers_key(next.needs_servers_key());
   publish(std::move(next));
 }
 
 void AccessControl::refresh_keyring() {
   const MutexLock lock(refresh_mutex_);
   const Keyring& keyring = keyring_files_.refresh(::time(nullptr));
-  const Secret& key = keyring_files_.refresh_servers_key(policy_->has_snapshots);
+  const Secret& key = keyring_files_.refresh_servers_key(policy_->needs_servers_key());
   if (keyring == policy_->keyring && key == policy_->servers_key) return;
   spdlog::info("keyring_changed secret_id={} previous_until={}", secret_id(keyring.current), keyring.previous_until_s);
   AccessPolicy next = *policy_;
@@ -58,6 +58,7 @@ void AccessControl::refresh_keyring() {
 }
 
 void AccessControl::publish(AccessPolicy next) {
+  next.derive_key_secrets();
   const MutexLock lock(mutex_);
   policy_ = std::make_shared<const AccessPolicy>(std::move(next));
   is_read_only_ = policy_->is_read_only;

@@ -129,13 +129,13 @@ void Sessions::end_grace() {
   for (const std::string& name : of_earlier_boot_) remove_file(name);
 }
 
-Result<std::unique_ptr<SlotFile>> Sessions::make_file(uint64_t id, const Id& client) {
-  auto file = SlotFile::create(dot_, boot_, id, client, wire::kSlotsMax);
+Result<std::unique_ptr<SlotFile>> Sessions::make_file(uint64_t id, const Id& client, uint32_t key_number) {
+  auto file = SlotFile::create(dot_, boot_, id, client, wire::kSlotsMax, key_number);
   if (file) return file;
   spdlog::warn(
       "session_volatile session={} error={}: its client may cache nothing, and a resend over a restart of the brick will not be recognized",
       id, file.error().code);
-  return SlotFile::create_volatile(boot_, id, client, wire::kSlotsMax);
+  return SlotFile::create_volatile(boot_, id, client, wire::kSlotsMax, key_number);
 }
 
 std::vector<std::shared_ptr<Session>> Sessions::ended_of(const Id& client) {
@@ -147,7 +147,7 @@ std::vector<std::shared_ptr<Session>> Sessions::ended_of(const Id& client) {
   return found;
 }
 
-Result<std::shared_ptr<Session>> Sessions::create(const Id& client) {
+Result<std::shared_ptr<Session>> Sessions::create(const Id& client, uint32_t key_number) {
   for (const auto& earlier : ended_of(client))
     if (!earlier->await_idle(kSlotWaitMs)) return fail(EAGAIN);
   {
@@ -155,7 +155,7 @@ Result<std::shared_ptr<Session>> Sessions::create(const Id& client) {
     if (sessions_.size() >= kSessionsMax) return fail(EUSERS);
   }
   const uint64_t id = random_session_id();
-  auto file = make_file(id, client);
+  auto file = make_file(id, client, key_number);
   if (!file) return fail(file.error());
   std::shared_ptr<Session> session;
   try {

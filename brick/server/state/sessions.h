@@ -38,7 +38,7 @@ class Sessions {
   // Starts a session, after the last requests of the client's earlier sessions have ended: so the new one finds what
   // they have done. EAGAIN: one of them takes longer than kSlotWaitMs. EUSERS: kSessionsMax are there. A full disk is
   // no reason to fail: the session then lives in memory alone.
-  Result<std::shared_ptr<Session>> create(const Id& client);
+  Result<std::shared_ptr<Session>> create(const Id& client, uint32_t key_number = 0);
   // null: unknown, ended, or another client's.
   std::shared_ptr<Session> find(uint64_t id, const Id& client) const;
   std::shared_ptr<Session> find(uint64_t id) const;  // null: unknown, or ended
@@ -80,7 +80,7 @@ class Sessions {
 
  private:
   std::vector<std::shared_ptr<Session>> ended_of(const Id& client);
-  Result<std::unique_ptr<SlotFile>> make_file(uint64_t id, const Id& client);
+  Result<std::unique_ptr<SlotFile>> make_file(uint64_t id, const Id& client, uint32_t key_number);
   bool is_absent(uint64_t id) const;
   void remove_file(const std::string& name);
 

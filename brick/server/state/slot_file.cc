@@ -21,9 +21,10 @@ constexpr const char* kFolder = "sessions";
 
 size_t file_bytes(uint32_t slots) { return kSlotFileHeader + size_t{slots} * kSlotBytes; }
 
-void fill_header(void* memory, const Id& boot, uint64_t session, const Id& client, uint32_t slots) {
+void fill_header(void* memory, const Id& boot, uint64_t session, const Id& client, uint32_t slots,
+                 uint32_t key_number) {
   auto* header = static_cast<SlotFileHeader*>(memory);
-  *header = {0, session, client, slots, kSlotBytes, 0, boot, 1, 0, 0};
+  *header = {0, session, client, slots, kSlotBytes, 0, boot, 1, 0, 0, key_number};
   // Last, so that a file that was cut before it is no session.
   std::atomic_ref(header->magic).store(kSlotFileMagic, std::memory_order_release);
 }
@@ -49,7 +50,7 @@ unique_fd open_file(int dot, const std::string& name, int flags) {
 }  // namespace
 
 Result<std::unique_ptr<SlotFile>> SlotFile::create(int dot, const Id& boot, uint64_t session, const Id& client,
-                                                   uint32_t slots) {
+                                                   uint32_t slots, uint32_t key_number) {
   const std::string name = std::string(kFolder) + "/" + std::to_string(session);
   if (store::disk().mkdirat(dot, kFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
   const unique_fd fd(store::disk().openat(dot, name.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
@@ -62,18 +63,19 @@ Result<std::unique_ptr<SlotFile>> SlotFile::create(int dot, const Id& boot, uint
   }
   std::unique_ptr<SlotFile> file(new SlotFile(*memory, bytes));
   if (const auto attached = file->writer_.attach(dot, name.c_str(), *memory); !attached) return fail(attached.error());
-  file->writer_.store(*memory, sizeof(SlotFileHeader), [&] { fill_header(*memory, boot, session, client, slots); });
+  file->writer_.store(*memory, sizeof(SlotFileHeader),
+                      [&] { fill_header(*memory, boot, session, client, slots, key_number); });
   return file;
 }
 
 Result<std::unique_ptr<SlotFile>> SlotFile::create_volatile(const Id& boot, uint64_t session, const Id& client,
-                                                            uint32_t slots) {
+                                                            uint32_t slots, uint32_t key_number) {
   const size_t bytes = file_bytes(slots);
   void* memory = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) return fail_errno();
   std::unique_ptr<SlotFile> file(new SlotFile(memory, bytes));
   file->is_volatile_ = true;
-  fill_header(memory, boot, session, client, slots);
+  fill_header(memory, boot, session, client, slots, key_number);
   return file;
 }
 

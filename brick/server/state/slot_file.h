@@ -32,8 +32,9 @@ struct SlotFileHeader {
   uint64_t lockless;  // 1: it was given no lock, and has none to reclaim; 0: it may have some, also in older files
   uint64_t write_grants;  // 1: it has some, and its client knows of every one that it has lost
   uint64_t restores;      // 1: its client restores a snapshot
+  uint64_t key_number;    // of its client's named key; 0: none
 };
-static_assert(sizeof(SlotFileHeader) == 88);
+static_assert(sizeof(SlotFileHeader) == 96);
 
 struct SlotRecord {
   uint64_t sequence;
@@ -51,10 +52,10 @@ class SlotFile {
  public:
   // Makes `sessions/NUMBER` below `dot`, with its blocks allocated: a full disk is met here and not as SIGBUS later.
   static Result<std::unique_ptr<SlotFile>> create(int dot, const Id& boot, uint64_t session, const Id& client,
-                                                  uint32_t slots);
+                                                  uint32_t slots, uint32_t key_number = 0);
   // As create(), without a file: for a session that a full disk has no room for. Does not survive the process.
   static Result<std::unique_ptr<SlotFile>> create_volatile(const Id& boot, uint64_t session, const Id& client,
-                                                           uint32_t slots);
+                                                           uint32_t slots, uint32_t key_number = 0);
   // Maps a file of an earlier life. EPROTO: it is none, or damaged; ESTALE: of an earlier boot of the host.
   static Result<std::unique_ptr<SlotFile>> open(int dot, const Id& boot, const std::string& name);
   // Of a session of this boot or an earlier one. EPROTO as above.

@@ -18,6 +18,7 @@
 #include "tools/ctl/cluster/replicas/quarantine_verbs.h"
 #include "tools/ctl/cluster/replicas/replica_changes.h"
 #include "tools/ctl/cluster/replicas/replica_verbs.h"
+#include "tools/ctl/cluster/settings/key_verbs.h"
 #include "tools/ctl/cluster/settings/option_verbs.h"
 #include "tools/ctl/cluster/settings/quota_verbs.h"
 #include "tools/ctl/cluster/settings/secret_verbs.h"
@@ -469,7 +470,7 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
   for (const auto verbs : {option_verbs, quota_verbs}) add_verbs(volume, chosen, place, verbs(), "Configure");
   add_verbs(volume, chosen, place, brick_verbs(), "Grow, shrink and replace");
   add_verbs(volume, chosen, place, replica_verbs(), "Manage replicas");
-  add_verbs(volume, chosen, place, client_verbs(), "Manage client access");
+  for (const auto verbs : {client_verbs, key_verbs}) add_verbs(volume, chosen, place, verbs(), "Manage client access");
   add_verbs(volume, chosen, place, migration_verbs(), "Move from and to GlusterFS");
   for (const Elsewhere& elsewhere : kElsewhere) {
     const auto refuse = [elsewhere](const VerbLine&) -> Explained<Report> {

@@ -12,7 +12,7 @@ namespace {
 std::string expand_verb(std::string word, const std::set<std::string>& names) {
   const std::vector<std::set<std::string>> added_later = {
       {"hand-over", "min-in-sync", "promote", "snapshot"},
-      {"export-glusterfs", "import-glusterfs", "mirror", "run-job"}};
+      {"export-glusterfs", "import-glusterfs", "key", "mirror", "run-job"}};
   for (size_t known = 0; known <= added_later.size() && !names.contains(word); ++known) {
     std::set<std::string> preferred = names;
     for (const auto& verbs : std::span(added_later).subspan(known))

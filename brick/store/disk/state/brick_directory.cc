@@ -164,7 +164,7 @@ Explained<void> BrickDirectory::load_map() {
     spdlog::info("map_file_older path={}", options_.map_file);
   if (order != MapOrder::kNewer) return {};
   if (own && !own->is_growth_kept_by(*given)) {
-    spdlog::error("map_refused path={} reason=\"it lacks bricks or layouts of the volume\"", options_.map_file);
+    spdlog::error("map_refused path={} reason=\"it lacks bricks, layouts or keys of the volume\"", options_.map_file);
     return {};
   }
   if (auto written = write_small_file(dot_.get(), "map.json", given->text, 0600); !written) {
@@ -217,7 +217,7 @@ std::vector<ReplicaEntry> BrickDirectory::replicas() const {
   return own != nullptr ? own->replicas : std::vector<ReplicaEntry>();
 }
 
-// An older voldbrick would serve what movers hold, ignore quotas and snapshots, and let mounts write to a mirror.
+// An older voldbrick would serve what movers hold, ignore quotas, snapshots and keys, and let mounts write to a mirror.
 Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
   Identity raised = identity_;
   raised.has_moves |= next.moves.are_on;
@@ -225,8 +225,9 @@ Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
   raised.has_nested_quotas |= next.quotas->nests;
   raised.has_snapshots |= kHasSnapshotsOption.in(next.options);
   raised.may_be_mirror |= kMirrorOption.in(next.options);
+  raised.has_keys |= next.keys.was_ever_used();
   const auto features = [](Identity& of) {
-    return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas, of.has_snapshots, of.may_be_mirror);
+    return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas, of.has_snapshots, of.may_be_mirror, of.has_keys);
   };
   if (features(raised) == features(identity_)) return {};
   const auto written = write_identity(dot_.get(), raised);

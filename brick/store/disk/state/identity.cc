@@ -23,10 +23,10 @@ using nlohmann::json;
 constexpr char kFileName[] = "brick.json";
 constexpr uint32_t kFormat = 1;
 constexpr uint64_t kIncompatMoves = 1, kIncompatReplica = 2, kIncompatQuotas = 4, kIncompatNestedQuotas = 8;
-constexpr uint64_t kIncompatSnapshots = 16, kIncompatMirror = 32;
+constexpr uint64_t kIncompatSnapshots = 16, kIncompatMirror = 32, kIncompatKeys = 64;
 constexpr uint64_t kReadOnlyKnown = 0;
-constexpr uint64_t kIncompatKnown =
-    kIncompatMoves | kIncompatReplica | kIncompatQuotas | kIncompatNestedQuotas | kIncompatSnapshots | kIncompatMirror;
+constexpr uint64_t kIncompatKnown = kIncompatMoves | kIncompatReplica | kIncompatQuotas | kIncompatNestedQuotas |
+                                    kIncompatSnapshots | kIncompatMirror | kIncompatKeys;
 
 // FS_IOC_GETFSUUID of linux/fs.h, since 6.9; Debian 12's headers do not have it.
 struct FileSystemUuid {
@@ -83,6 +83,7 @@ Explained<Identity> identity_of(const json& file, const std::string& path) {
   identity.has_nested_quotas = (file.value("incompat", uint64_t{0}) & kIncompatNestedQuotas) != 0;
   identity.has_snapshots = (file.value("incompat", uint64_t{0}) & kIncompatSnapshots) != 0;
   identity.may_be_mirror = (file.value("incompat", uint64_t{0}) & kIncompatMirror) != 0;
+  identity.has_keys = (file.value("incompat", uint64_t{0}) & kIncompatKeys) != 0;
   if ((file.value("incompat", uint64_t{0}) & kIncompatReplica) == 0) return identity;
   identity.replica = Id::parse(file.at("replica").get<std::string>()).value_or(Id{});
   if (identity.replica.is_none()) throw BadField("an id is damaged");
@@ -127,7 +128,8 @@ Result<void> write_identity(int dot, const Identity& identity) {
                                 (identity.has_quotas ? kIncompatQuotas : 0) |
                                 (identity.has_nested_quotas ? kIncompatNestedQuotas : 0) |
                                 (identity.has_snapshots ? kIncompatSnapshots : 0) |
-                                (identity.may_be_mirror ? kIncompatMirror : 0)},
+                                (identity.may_be_mirror ? kIncompatMirror : 0) |
+                                (identity.has_keys ? kIncompatKeys : 0)},
                {"volume", identity.volume.uuid()},
                {"brick", identity.brick.uuid()},
                {"ordinal", identity.ordinal},

@@ -21,6 +21,7 @@ struct Identity {
   bool has_nested_quotas = false;  // bit 8
   bool has_snapshots = false;      // bit 16
   bool may_be_mirror = false;      // bit 32
+  bool has_keys = false;           // bit 64
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

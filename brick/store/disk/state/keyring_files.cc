@@ -89,7 +89,7 @@ Explained<void> KeyringFiles::read_given_key() {
 Explained<void> KeyringFiles::save_key() {
   if (servers_key_.empty())
     return explain(
-        "The volume has snapshots, but this brick does not have the servers' key, which protects them from clients.");
+        "The volume has snapshots or named keys, but this brick does not have the servers' key, which both need.");
   if (servers_key_ == saved_key_) return {};
   if (const auto done = write_small_file(dot_, kServersKeyFile, secret_digits(servers_key_) + '\n', 0600); !done)
     return explain("The servers' key cannot be saved: " + std::generic_category().message(done.error().code) + ".");

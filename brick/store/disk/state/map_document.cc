@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <tuple>
 
 #include "brick/base/config/replica_json.h"
 #include "brick/base/config/volume_options.h"
@@ -95,6 +96,9 @@ MapDocument document_of(const json& root) {
   auto quotas = QuotaTable::of_map(root);
   if (!quotas) throw BadField(quotas.error());
   map.quotas = std::make_shared<QuotaTable>(std::move(*quotas));
+  auto keys = KeyList::of_map(root);
+  if (!keys) throw BadField(keys.error());
+  map.keys = std::move(*keys);
   if (auto options = root.find("options"); options != root.end()) {
     for (const auto& [key, value] : options->items()) map.options[key] = value.get<std::string>();
   }
@@ -120,8 +124,8 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
 
 MapOrder MapDocument::order_of(const MapDocument& found) const {
   const MapOrder order = compare_maps(age(), found.age());
-  const std::pair has(quotas->was_ever_enabled(), quotas->nests);
-  const std::pair gets(found.quotas->was_ever_enabled(), found.quotas->nests);
+  const std::tuple has(quotas->was_ever_enabled(), quotas->nests, keys.was_ever_used());
+  const std::tuple gets(found.quotas->was_ever_enabled(), found.quotas->nests, found.keys.was_ever_used());
   if (order == MapOrder::kSame && has < gets) return MapOrder::kNewer;
   if (order == MapOrder::kNewer && gets < has && incarnation == found.incarnation) return MapOrder::kOlder;
   return order;
@@ -130,6 +134,7 @@ MapOrder MapDocument::order_of(const MapDocument& found) const {
 bool MapDocument::is_growth_kept_by(const MapDocument& later) const {
   if (moves.are_on && !later.moves.are_on) return false;
   if (kHasSnapshotsOption.in(options) && !kHasSnapshotsOption.in(later.options)) return false;
+  if (!keys.is_kept_by(later.keys)) return false;
   const auto has_lost_generation = [&](const Brick& each) {
     const Brick* same = later.brick(each.id);
     return same != nullptr && (same->generation < each.generation || same->set_version < each.set_version);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "brick/base/config/map_order.h"
+#include "brick/base/config/named_keys.h"
 #include "brick/base/config/quota_table.h"
 #include "brick/base/config/replica_entry.h"
 #include "brick/base/id.h"
@@ -50,14 +51,16 @@ struct MapDocument {
   std::map<std::string, std::string> options;
   Moves moves;
   std::shared_ptr<const QuotaTable> quotas = std::make_shared<QuotaTable>();
+  KeyList keys;
 
   static Explained<MapDocument> parse(std::string_view text);
   // As compare_maps(). But an older mount passes a map on without its quotas, or without their key "nests". The whole
-  // one is newer than that.
+  // one is newer than that. The same holds for the named keys.
   MapOrder order_of(const MapDocument& found) const;
   MapAge age() const { return {volume, incarnation, ancestors, version}; }
   // Whether `later` has the bricks, replicas, layout and snapshots that this map has gained since the volume was
-  // created. A map from an older backup does not, and directories could not be read by it.
+  // created. A map from an older backup does not, and directories could not be read by it. Nor may `later`
+  // forget a named key, or bring back one that was revoked.
   bool is_growth_kept_by(const MapDocument& later) const;
   const Brick* brick(const Id& id) const;  // null: not in the map
 };

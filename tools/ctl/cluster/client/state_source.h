@@ -102,7 +102,7 @@ Explained<Reading> read_status_patiently(const Place& place);
 bool runs_older_programs(const Place& place);
 // The volumes' names alone: in `state` each volume is null.
 Explained<Reading> read_volume_names(const Place& place);
-// All volumes, each with its "secret"; empty: it is not here. One with snapshots also has its "servers_key".
+// All volumes, each with its "secret"; empty: it is not here. One may also have a "servers_key".
 Explained<Reading> read_secrets(const Place& place);
 // The cluster without its volumes: peers, webhooks. An error where only maps are left, which do not tell.
 Explained<Reading> read_peers(const Place& place, bool with_status);

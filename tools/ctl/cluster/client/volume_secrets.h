@@ -17,7 +17,7 @@ Explained<mgmt::VolumePtr> volume_with_secrets(const Reading& secrets, const std
 // Both steps in one. Needs no voldmgmt.
 Explained<mgmt::VolumePtr> read_volume_with_secrets(const Place& place, const std::string& name);
 
-// Opens the volume with the servers' key, or with its secret while snapshots are off. Needs no voldmgmt.
+// Opens the volume with the servers' key, or with its secret if it has no such key. Needs no voldmgmt.
 Explained<std::unique_ptr<dht::Volume>> open_as_server(const mgmt::Volume& volume);
 
 }  // namespace voldfs::ctl

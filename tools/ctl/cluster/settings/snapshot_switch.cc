@@ -38,7 +38,7 @@ Explained<mgmt::VolumePtr> await_guarded(const Place& place, const std::string& 
        std::this_thread::sleep_for(kGuardPoll)) {
     auto volume = read_volume_with_secrets(place, name);
     if (!volume) return volume;
-    if ((*volume)->servers_key.empty()) continue;
+    if (!(*volume)->has_snapshots()) continue;
     const auto bricks = mgmt::instances_of((*volume)->map);
     const auto found = std::ranges::find_if(bricks, [&](const auto& brick) { return !is_guarded(**volume, brick); });
     if (found == bricks.end()) return volume;
@@ -52,7 +52,7 @@ Explained<mgmt::VolumePtr> await_guarded(const Place& place, const std::string& 
 
 Explained<mgmt::VolumePtr> enable_snapshots(const Place& place, const std::string& name) {
   auto volume = read_volume_with_secrets(place, name);
-  if (!volume || !(*volume)->servers_key.empty()) return volume;
+  if (!volume || (*volume)->has_snapshots()) return volume;
   // Scripts that were written for GlusterFS expect no question.
   if (::isatty(STDIN_FILENO) != 0 && runs_older_programs(place) && !confirm(place, kSnapshotsLockOut))
     return declined("snapshot");
