@@ -11,6 +11,7 @@ import rows_bricks
 import rows_clients  # noqa: F401
 import rows_clones
 import rows_faults
+import rows_keys  # noqa: F401
 import rows_mistakes  # noqa: F401
 import rows_mounts  # noqa: F401
 import rows_settings  # noqa: F401

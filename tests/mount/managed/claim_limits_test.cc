@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "brick/base/config/ports.h"
+#include "brick/base/config/secret_text.h"
 #include "brick/client/connection.h"
 #include "brick/wire/quota.h"
 #include "dht/map/volume_map.h"
@@ -25,6 +26,7 @@ class ClaimLimits : public ManagedVolume {
     client::ClientOptions options;
     options.client = Id::random();
     options.secret = dht::read_secret(nodes_[0].state() + "/maps/" + volume + ".json.secret").value();
+    if (!key_.empty()) options.secret = key_;
     options.connect_timeout_ms = kDeadlineMs;
     return client::ask_endpoint({{}, 0, nodes_[0].address, daemon_map_port(kMapPort), {}}, options, request);
   }
@@ -44,6 +46,8 @@ class ClaimLimits : public ManagedVolume {
     for (const Json& quota : listed.at("quotas")) found[quota.at("path")] = quota.at("bytes").at("hard_limit");
     return found;
   }
+
+  Secret key_;  // If it is set, requests use it in place of the volume's secret.
 };
 
 TEST_F(ClaimLimits, Secret_SetsOnlyThoseOfChildrenOfTheClaimsDirectory) {
@@ -68,6 +72,17 @@ TEST_F(ClaimLimits, Secret_SetsOnlyThoseOfChildrenOfTheClaimsDirectory) {
   run(nodes_[0], {"volume", "set", "vol", "auth.allow", "192.0.2.1"});
   EXPECT_NE(limit("a", 3 << 20).find("auth.allow"), std::string::npos);
   EXPECT_EQ(limits(), (std::map<std::string, uint64_t>{{"/claims/a", 2 << 20}}));
+}
+
+TEST_F(ClaimLimits, NamedKey_SetsThemOnlyWithFullRights) {
+  run(nodes_[0], {"volume", "set", "vol", "csi.claims-directory", "/claims"});
+  key_ = parse_secret_text(run(nodes_[0], {"volume", "key", "vol", "add", "backup", "snapshots"}), "").value();
+  EXPECT_TRUE(ask(wire::Request(wire::Op::kMapGet)));
+  EXPECT_EQ(limit("a", 1 << 20), "error " + std::to_string(EPERM));
+  key_ = parse_secret_text(run(nodes_[0], {"volume", "key", "vol", "add", "driver"}), "").value();
+  EXPECT_EQ(limit("a", 1 << 20), "");
+  run(nodes_[0], {"volume", "key", "vol", "revoke", "driver"});
+  EXPECT_EQ(limit("a", 2 << 20), "error " + std::to_string(EACCES));
 }
 
 }  // namespace

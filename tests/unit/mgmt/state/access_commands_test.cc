@@ -74,6 +74,26 @@ TEST_F(AccessCommandsTest, ServersKey_IsMadeOnce_AndNeverShown) {
                  "older");
 }
 
+TEST_F(AccessCommandsTest, NamedKeys_AreLimited_AndLockOlderPeersOut) {
+  const auto add = [&](size_t number, const char* right = "full") {
+    return state_.apply(planned("volume-add-key", {{"key_name", "key" + std::to_string(number)},
+                                                   {"right", right},
+                                                   {"salt", id_of(9).uuid()},
+                                                   {"servers_key", std::string(64, number == 0 ? 'c' : 'd')}}));
+  };
+  expect_refused(add(0, "everything"), "right of a key");
+  for (size_t number = 0; number < kKeysPerVolumeMax; ++number) expect_ok(add(number));
+  expect_refused(add(kKeysPerVolumeMax), "Revoke one first");
+  expect_ok(state_.apply(planned("volume-revoke-key", {{"key_name", "key0"}})));
+  EXPECT_EQ(add(kKeysPerVolumeMax).at("key_number"), kKeysPerVolumeMax + 1);
+  const VolumePtr restored = ClusterState::restore(state_.snapshot()).value().volume("vol");
+  EXPECT_EQ(restored->map.keys, state_.volume("vol")->map.keys);
+  EXPECT_EQ(restored->servers_key, std::string(64, 'c'));
+  EXPECT_FALSE(restored->has_snapshots());
+  expect_refused(state_.apply(command("peer-add", {{"peer", peer(1)}, {"commands_format", kFormatOfSnapshots}})),
+                 "older");
+}
+
 TEST_F(AccessCommandsTest, Secrets_AreInSnapshots_AndNowhereElse) {
   const Json rotate = rotation('b', 10, 20), event = event_of(state_, rotate), result = state_.apply(rotate);
   const Json shown = {Json::parse(state_.public_text()), result, event};

@@ -3,6 +3,7 @@
 #include "brick/replica/net/dialer.h"
 #include "brick/store/store_init.h"
 #include "brick/wire/proof.h"
+#include "brick/wire/op_info.h"
 #include "tests/lib/servers_key.h"
 #include "tests/unit/brick/replica/net/gateway_fixture.h"
 #include "tests/unit/brick/server/raw_frames.h"
@@ -115,6 +116,23 @@ TEST_F(GatewayTest, Link_FromAReplicaWithSnapshots_TrustsNoPeerWithTheSecretAlon
   test::write_servers_key(first_.options.store.map_file, volume_);
   give_keyring(first_, {Secret(32, 0xbb), Secret(32, 0xaa), ::time(nullptr) + 3600});
   EXPECT_EQ(EACCES, error_of(dial(second_.id)));
+}
+
+TEST_F(GatewayTest, SnapshotsKey_FindsThePrimary_AndNothingElse) {
+  const NamedKey key{1, "backup", Id::random(), KeyRight::kSnapshots};
+  test::write_servers_key(first_.options.store.map_file, volume_);
+  start_gateway(first_);
+  map_["keys"] = KeyList{2, {key}}.to_json();
+  ASSERT_TRUE(ask(first_, wire::Op::kMapPut, next_map()));
+  client::ClientOptions options;
+  options.volume = volume_;
+  options.client = second_.id;
+  options.secret = key.secret(test::servers_key());
+  for (const wire::OpInfo& info : wire::all_op_infos()) {
+    const bool is_allowed = info.op == wire::Op::kMapGet || info.op == wire::Op::kViewGet || info.op == wire::Op::kEcho;
+    EXPECT_EQ(is_allowed ? 0 : EPERM, error_of(client::ask(address_of(first_), options, info.op))) << info.name;
+  }
+  EXPECT_EQ(EACCES, error_of(client::Connection::open(address_of(first_), options, wire::ConnectionKind::kPeer, 0)));
 }
 
 TEST_F(GatewayTest, HostsOfAllReplicas_AreServers) {
