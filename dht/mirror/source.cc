@@ -109,8 +109,8 @@ Explained<void> Source::follow(std::span<const std::byte> data) const {
         "There are already {} mirrors of {}. Revoke the key of one there: voldctl volume key {} revoke NAME",
         wire::kFollowersMax, name_, volume_name_));
   }
-  // Without snapshots, a volume has no named keys either.
-  if (answer.status == fail(EPERM) || !volume_->map()->options.contains(kSnapshotsOption))
+  if (!volume_->map()->options.contains(kSnapshotsOption)) return explain(describe_no_snapshot());
+  if (answer.status == fail(EPERM))
     return explain("A mirror needs a key that can only read snapshots, but this one can also change the files of " +
                    name_ + ". " + new_key_advice(volume_name_));
   return explain(fmt::format("Cannot report to {}: {}. Run `voldctl doctor` at the source.", name_,
