@@ -21,8 +21,6 @@ constexpr int64_t kAbandonChecksPerTimeout = 10;
 // This timeout is short because the agent's other tasks wait in the meantime.
 constexpr int64_t kScheduledRetryTimeoutMs = 5'000;
 
-bool has_key(const VolumeMap& /*map*/, uint32_t /*number*/) { return true; }  // KEYS
-
 // Returns true if a mirror of this volume, or this volume as a mirror, would have to compare all files without the
 // snapshot. That includes the way back after a promotion.
 bool is_needed_by_mirror(const Snapshot& snapshot, const status::Mirroring& records, const VolumeMap& map) {
@@ -33,7 +31,7 @@ bool is_needed_by_mirror(const Snapshot& snapshot, const status::Mirroring& reco
     return true;
   return std::ranges::any_of(records.followers, [&](const status::Follower& each) {
     return (snapshot.number == each.base || snapshot.number == each.goal) && is_recent(each.reported) &&
-           has_key(map, each.key);
+           map.keys.find(each.key) != nullptr;
   });
 }
 

@@ -127,7 +127,7 @@ int prepare_keeping(ServerState& server, const Session& session, const wire::Req
                     wire::ReplyBuilder& reply) {
   if (!server.past.layers.is_keeping()) return 0;
   const bool is_read_only = server.access.is_read_only() || server.past.layers.is_mirror();
-  if (is_read_only && !wire::caches_nothing(session.client())) return 0;
+  if (is_read_only && !session.is_internal()) return 0;
   // These requests create no record, but the steps after them should not have to wait for space.
   if (request.op() == wire::Op::kTxnPrepare || request.op() == wire::Op::kTxnMark)
     return has_space_for_records(server, /*may_refuse=*/true, /*is_move=*/false, 0) ? 0 : ENOSPC;

@@ -11,6 +11,7 @@ namespace {
 
 // A client chooses its own id, so an id counts only if the connection comes from a server.
 bool comes_from_server(const ServerState& server, const Session& session) {
+  if (session.key_number() != 0) return false;
   const auto connection = session.control_connection();
   if (!connection) return session.to_reclaim();
   const auto policy = server.access.policy();
@@ -38,7 +39,7 @@ bool is_refused_by_mirror(const ServerState& server, const Session& session, con
   }
   // Any other snapshot would not equal one of the source, and a restore starts by taking one.
   if (step == wire::SnapshotStep::kPrepare) return true;
-  return begins_change(request) && !(wire::caches_nothing(session.client()) && comes_from_server(server, session));
+  return begins_change(request) && !(session.is_internal() && comes_from_server(server, session));
 }
 
 }  // namespace voldfs::server

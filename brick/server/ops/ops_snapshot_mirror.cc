@@ -21,12 +21,10 @@ std::string plain_text(std::span<const std::byte> bytes) {
   return text;
 }
 
-bool is_valid_key(const Call& call, uint32_t /*number*/) { return call.server != nullptr; }  // KEYS
-
 }  // namespace
 
 Result<void> note_follower(Call& call, SnapshotList& list) {
-  const uint32_t key = 1;  // KEYS
+  const uint32_t key = call.session != nullptr ? call.session->key_number() : 0;
   if (key == 0) return fail(EPERM);
   std::span<const std::byte> data = call.request.data;
   // A request without a report only tests the key.
@@ -35,9 +33,10 @@ Result<void> note_follower(Call& call, SnapshotList& list) {
   if (!encoding::take(data, report)) return fail(EPROTO);
 
   const int64_t now_s = std::time(nullptr);
+  const auto policy = call.server->access.policy();
   status::Mirroring all = mirroring_of(list);
   std::erase_if(all.followers, [&](const status::Follower& each) {
-    return !is_valid_key(call, each.key) || now_s - each.reported > status::kMirrorSpareS;
+    return policy->keys.find(each.key) == nullptr || now_s - each.reported > status::kMirrorSpareS;
   });
   auto follower = std::ranges::find(all.followers, key, &status::Follower::key);
   if (follower == all.followers.end()) {
