@@ -158,9 +158,10 @@ std::optional<MirrorHealth> MirrorHealth::of(const dht::VolumeMap& map, const st
   if (report.mirroring->mirror.has_value())
     health.mirrors.push_back(MirrorStatus::of(map.name, *report.mirroring->mirror, now_s));
   for (const status::Follower& follower : report.mirroring->followers) {
-    if (seconds_since(follower.reported, now_s) > status::kMirrorSpareS) continue;
+    const NamedKey* key = map.keys.find(follower.key);
+    if (key == nullptr || seconds_since(follower.reported, now_s) > status::kMirrorSpareS) continue;
     health.followers.push_back(status_of_follower(map, report, follower, now_s));
-    health.followers.back().key_name = std::to_string(follower.key);
+    health.followers.back().key_name = key->name;
   }
   if (health.mirrors.empty() && health.followers.empty()) return std::nullopt;
   return health;
