@@ -185,6 +185,11 @@ Explained<Mirror> promote_mirror(Volume& volume, const std::function<bool(const 
     if (is_promoted(state)) return {};
     set_state(*state.mirror.held, status::MirrorState::kStopped);
     state.writer = self;
+    // If the promotion is not finished, the round must not continue on files that have been partly restored.
+    if (std::optional<status::MirrorRound>& round = state.mirror.held->round.held) {
+      round->phase = status::RoundPhase::kNames;
+      round->cursor = {};
+    }
     return check_promotable(volume, state);
   });
   if (!stopped || is_promoted(*stopped)) return stopped.map(without_key);

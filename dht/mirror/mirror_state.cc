@@ -11,6 +11,7 @@
 #include "brick/base/check.h"
 #include "brick/base/status/mirror_note.h"
 #include "brick/base/text/user_text.h"
+#include "dht/components.h"
 #include "dht/snapshot/control_calls.h"
 
 namespace voldfs::dht {
@@ -62,26 +63,33 @@ Explained<MirrorState> change_mirror_state(Volume& volume, const std::function<E
   }
 }
 
-Explained<void> sync_files(Volume& volume) {
-  const ControlCalls calls(volume);
+Explained<void> WriteBarrier::sync() {
+  const ControlCalls calls(volume_);
   for (const Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kSyncFiles}))
     if (!answer.status) return explain(calls.describe_error(answer));
-  return {};
+  if (!data_epoch_) data_epoch_ = volume_.grants().data_epoch();
+  if (data_epoch_ == volume_.grants().data_epoch() && !volume_.components().topology.is_any_unclean()) return {};
+  return explain("A brick of the mirror has restarted or lost power. Wait until it has checked its names.");
 }
 
 Explained<void> roll_back_mirror(Volume& volume, const Snapshot& snapshot,
                                  const std::function<bool(const RestoreProgress&)>& progress) {
   const RestoreOptions options{
       .undo_name = std::string(kUndoSnapshotName) + "-mirror", .keeps_undo = false, .progress = progress};
+  WriteBarrier barrier(volume);
+  if (auto synced = barrier.sync(); !synced) return synced;
   // A restore that was killed early has left its snapshot behind.
   const auto found = list_snapshots(volume);
   if (!found) return explain(found.error());
   if (found->list.find(options.undo_name) != nullptr)
     if (auto deleted = delete_snapshot(volume, options.undo_name); !deleted) return deleted;
   const auto restored = restore_snapshot(volume, snapshot, options);
-  if (!restored)
-    return explain(fmt::format("The mirror cannot return to snapshot {}. {}", snapshot.name, restored.error()));
-  return sync_files(volume);
+  if (!restored) {
+    const bool is_full = restored.error().find("Free some space") != std::string::npos;
+    return explain(fmt::format("The mirror cannot return to snapshot {}. {}{}", snapshot.name, restored.error(),
+                               is_full ? " On a mirror, delete older snapshots or lower brick.min-free." : ""));
+  }
+  return barrier.sync();
 }
 
 std::string seal_key(const Secret& key, const Secret& servers_key) {

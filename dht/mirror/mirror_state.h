@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "brick/base/config/keyring.h"
@@ -29,8 +30,19 @@ Explained<MirrorState> read_mirror_state(Volume& volume);
 // called again with that one. An error of `edit` is returned, and nothing is stored.
 Explained<MirrorState> change_mirror_state(Volume& volume, const std::function<Explained<void>(MirrorState&)>& edit);
 
-// Makes all changes to the volume durable.
-Explained<void> sync_files(Volume& volume);
+// Makes a client's changes to a volume durable, without a sync for each file. One thread at a time may use it.
+class WriteBarrier {
+ public:
+  explicit WriteBarrier(Volume& volume) : volume_(volume) {}
+
+  // Syncs all bricks. Call it once before the first change. It fails if a brick may have lost unsynced changes since
+  // then, or is still checking its names after a power failure.
+  Explained<void> sync();
+
+ private:
+  Volume& volume_;
+  std::optional<uint64_t> data_epoch_;
+};
 
 // Restores the whole volume to one of its snapshots, durably and without keeping an undo snapshot. `volume` must be
 // the mirror's writer.

@@ -103,6 +103,9 @@ Result<MaybeEntry> ObjectCopy::find_usable() {
 
 Result<Entry> ObjectCopy::create() {
   const SnapshotObject& source = subject_.source;
+  // After a crash, a new file would pass for the base's, and get only the changed blocks. Only a walk notices that, and
+  // only for a file with several names.
+  if (subject_.base && (subject_.links == nullptr || source.attr.nlink <= 1)) return fail(kNotAsBase);
   subject_.base.reset();
   subject_.start.offset = 0;
   if (source.type != wire::ObjectType::kFile) return create_empty(transfer_, source, subject_.dir, source.name);

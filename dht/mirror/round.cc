@@ -85,17 +85,17 @@ class Round {
   Round(const MirrorSites& sites, status::MirrorRound round, const Snapshot& goal, const Snapshot* base)
       : sites_(sites), before_(round), round_(std::move(round)), goal_(goal), base_(base) {}
 
-  Explained<void> run() {
-    // The first sync tells the client how each brick's writes are doing, which sync() compares later.
-    if (auto synced = sync_files(sites_.volume); !synced) return synced;
-    data_epoch_ = data_epoch();
-    if (auto stored = store(); !stored) return stored;
-    if (auto written = write_tree(); !written) return explain(give_up(written.error()));
-    return sync().and_then([this] { return commit(); });
+  tl::expected<void, RoundError> run() {
+    const auto as_outage = [](const std::string& message) { return RoundError{message}; };
+    if (auto begun = barrier_.sync().and_then([this] { return store(); }); !begun) return begun.map_error(as_outage);
+    if (auto written = write_tree(); !written) return tl::unexpected(give_up(written.error()));
+    return barrier_.sync().and_then([this] { return commit(); }).map_error(as_outage);
   }
 
  private:
-  uint64_t data_epoch() const { return sites_.volume.grants().data_epoch(); }
+  bool has_advanced() const {
+    return round_.cursor.key != before_.cursor.key || round_.cursor.offset != before_.cursor.offset;
+  }
 
   PathResult<void> write_tree() {
     const auto at_root = [](Error error) { return PathError{error, "/"}; };
@@ -126,7 +126,8 @@ class Round {
 
     ProgressCounter steps{[](const ProgressCounter&) { return true; }};
     auto trees = changes_of_volume(*changes_, steps);
-    if (trees) return std::move(*trees);
+    if (trees)
+      return are_consistent(*trees) ? Result<std::optional<ChangedTrees>>(std::move(*trees)) : fail(kNotAsBase);
     if (trees.error().code != ENOMEM) return fail(kSourceFailed);
     // A rebalance makes whole directories count as changed.
     ::malloc_trim(0);
@@ -151,20 +152,12 @@ class Round {
 
   Result<void> checkpoint(const Cursor& cursor, bool is_needed) {
     if (!is_needed && boottime_ms() < stored_ms_ + kCheckpointMs) return {};
-    auto done = sync();
+    auto done = barrier_.sync();
     if (cursor.key.size() <= kCursorKeyMax) round_.cursor = stored_form(cursor);
     if (done) done = store();
     if (!done) checkpoint_error_ = done.error();
     else if (!is_needed) sites_.on_progress(round_.bytes_left);
     return done ? Result<void>() : fail(ECANCELED);
-  }
-
-  // No file is synced by itself, so any loss of unsynced writes sends the round back to its last cursor.
-  Explained<void> sync() const {
-    if (auto synced = sync_files(sites_.volume); !synced) return synced;
-    if (data_epoch() == data_epoch_ && !sites_.volume.components().topology.is_any_unclean()) return {};
-    return explain(
-        "A brick of the mirror has restarted or lost power. The round continues when the brick has checked its names.");
   }
 
   void count() {
@@ -178,17 +171,15 @@ class Round {
   Explained<void> store() {
     count();
     stored_ms_ = boottime_ms();
-    const bool has_advanced = round_.cursor.key != before_.cursor.key || round_.cursor.offset != before_.cursor.offset;
     return sites_.store([&](status::Mirror& mirror) {
       mirror.round = round_;
       // A round that fails again at the same place has had its error all the time.
-      if (has_advanced || mirror.round->goal != sites_.state.mirror->round->goal)
-        mirror.error.clear(), mirror.error_since = 0;
+      if (has_advanced()) mirror.error.clear(), mirror.error_since = 0;
     });
   }
 
-  std::string give_up(const PathError& failure) {
-    if (failure.error.code == ECANCELED && !checkpoint_error_.empty()) return checkpoint_error_;
+  RoundError give_up(const PathError& failure) {
+    if (failure.error.code == ECANCELED && !checkpoint_error_.empty()) return {checkpoint_error_};
     count();
     const auto noted = sites_.store([&](status::Mirror& mirror) {
       mirror.needs_repair |= failure.error.code == kNotAsBase;
@@ -198,7 +189,10 @@ class Round {
       stored.bytes = round_.bytes, stored.requests = round_.requests, stored.bytes_left = round_.bytes_left;
     });
     const std::string why = describe_failure(sites_, goal_, failure, round_.bytes_left);
-    return noted || sites_.link.lost_brick() != 0 ? why : noted.error();
+    if (sites_.link.lost_brick() != 0) return {why};
+    // The state cannot be stored while a brick of the mirror is offline, which is then the real cause.
+    if (!noted) return {noted.error()};
+    return {why, !has_advanced() && failure.error.code != EIO};
   }
 
   Explained<void> commit() {
@@ -230,7 +224,7 @@ class Round {
   const uint64_t bytes_before_ = sites_.link.bytes_received(), queries_before_ = sites_.link.queries();
   const int64_t started_ms_ = boottime_ms();
   int64_t stored_ms_ = started_ms_;
-  uint64_t data_epoch_ = 0;
+  WriteBarrier barrier_{sites_.volume};
   std::string checkpoint_error_;
   std::optional<SnapshotPair> changes_;
   std::optional<Transfer> transfer_;
@@ -251,8 +245,8 @@ void note_common_snapshot(status::Mirror& mirror, const Snapshot& own, const Sna
   mirror.error.clear(), mirror.error_since = 0;
 }
 
-Explained<void> run_round(const MirrorSites& sites, status::MirrorRound round, const Snapshot& goal,
-                          const Snapshot* base) {
+tl::expected<void, RoundError> run_round(const MirrorSites& sites, status::MirrorRound round, const Snapshot& goal,
+                                         const Snapshot* base) {
   return Round(sites, std::move(round), goal, base).run();
 }
 

@@ -26,11 +26,18 @@ struct MirrorSites {
   std::function<void(uint64_t bytes_left)> on_progress{};
 };
 
+struct RoundError {
+  std::string message{};
+  // True if the goal itself may be the cause, because one of its files is unreadable or does not fit. It is false for
+  // an outage at either site, and if the round has advanced its cursor before it failed.
+  bool is_about_goal = false;
+};
+
 // Brings the mirror's files to the snapshot `goal` of the source, and takes the mirror's own snapshot of them
 // (docs/design/mirrors.md, "A round"). `round` is either new, in which case the files must equal `base` if there is
 // one, or it is the stored state of an interrupted round that is past RoundPhase::kNames.
-Explained<void> run_round(const MirrorSites& sites, status::MirrorRound round, const Snapshot& goal,
-                          const Snapshot* base);
+tl::expected<void, RoundError> run_round(const MirrorSites& sites, status::MirrorRound round, const Snapshot& goal,
+                                         const Snapshot* base);
 
 // Continues to compare the mirror's files with the snapshot `current` of the source, and stores the findings. It
 // returns early if the source takes a snapshot, so that the next round need not wait.

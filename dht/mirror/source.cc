@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
+#include <thread>
 
 #include "brick/base/config/snapshot_schedule.h"
 #include "brick/base/encoding.h"
@@ -17,6 +19,8 @@ namespace {
 
 // A handshake takes several round trips, and may wait behind a full window of data.
 constexpr uint32_t kSourceConnectMs = 8'000;
+constexpr int kReportTriesMax = 25;
+constexpr std::chrono::milliseconds kReportPause{100};
 constexpr size_t kSourceTextMax = 400;
 constexpr char kLinkAdvice[] = "Check the network between the sites, and run `voldctl status` at the source.";
 
@@ -101,7 +105,13 @@ Explained<void> Source::report(const wire::FollowReport& report, const std::stri
 
 Explained<void> Source::follow(std::span<const std::byte> data) const {
   const ControlCalls calls(*volume_);
-  const Answer answer = calls.send_step_to(calls.root_home(), {.step = wire::SnapshotStep::kFollow}, data);
+  const auto send = [&] { return calls.send_step_to(calls.root_home(), {.step = wire::SnapshotStep::kFollow}, data); };
+  Answer answer = send();
+  // The source stores only one report a second.
+  for (int tries = 1; answer.status == fail(EBUSY) && tries < kReportTriesMax; ++tries) {
+    std::this_thread::sleep_for(kReportPause);
+    answer = send();
+  }
   if (answer.status) return {};
   if (!ControlCalls::has_replied(answer)) return explain(describe_outage(answer.ordinal));
   if (answer.status == fail(EUSERS)) {

@@ -38,12 +38,6 @@ uint64_t weight_of(const wire::SnapshotReadBody& body, size_t data_size) {
   }
 }
 
-bool has_too_much_memory() {
-  uint64_t pages = 0, resident_pages = 0;
-  std::ifstream("/proc/self/statm") >> pages >> resident_pages;
-  return resident_pages * static_cast<uint64_t>(::getpagesize()) > kResidentBytesMax;
-}
-
 // Takes one answer from the front of `in`. The outer error means that it is malformed.
 Result<Result<wire::Reply>> take_answer(std::span<const std::byte>& in) {
   wire::BatchedAnswer fixed;
@@ -63,6 +57,12 @@ Result<Result<wire::Reply>> take_answer(std::span<const std::byte>& in) {
 }
 
 }  // namespace
+
+bool has_too_much_memory() {
+  uint64_t pages = 0, resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(::getpagesize()) > kResidentBytesMax;
+}
 
 Result<wire::Reply> SourceLink::ask(SubvolumeId brick, const wire::SnapshotReadBody& body, std::string_view name,
                                     std::span<const std::byte> data) {

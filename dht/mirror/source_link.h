@@ -11,6 +11,9 @@
 
 namespace voldfs::dht {
 
+// Returns true if the process must not take more memory, in order to stay below 1 GiB.
+bool has_too_much_memory();
+
 // Carries a mirror's queries to the bricks of its source (docs/design/mirrors.md, "The link").
 //
 // Each caller blocks on its own query. Only a few requests are in flight to each brick, and the queries that arrive in

@@ -16,6 +16,8 @@ namespace voldfs::dht {
 
 // Stands for any failure to read the source, so that it can be told from a failure of the mirror's own bricks.
 inline constexpr int kSourceFailed = EREMOTEIO;
+// The mirror's tree lacks something that the base has, so the changes cannot be applied.
+inline constexpr int kNotAsBase = EUCLEAN;
 // A verification has found that an object would have to be changed.
 inline constexpr int kWouldChange = EDOM;
 

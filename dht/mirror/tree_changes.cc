@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <array>
 
 #include "dht/mirror/object_copy.h"
 
@@ -145,6 +146,15 @@ class ChangeList final : public CopyTask {
 
 }  // namespace
 
+bool are_consistent(const ChangedTrees& trees) {
+  if (trees.older.has_ambiguous_id(trees.newer)) return false;
+  return std::ranges::all_of(std::array{&trees.older, &trees.newer}, [](const PartialTree* tree) {
+    return std::ranges::all_of(tree->top_down(), [&](const TreeName& name) {
+      return name == TreeName() || (!name.dir.is_none() && wire::check_name(name.name) && check_object(tree->at(name)));
+    });
+  });
+}
+
 // This is a restore whose "older" snapshot is the goal, and whose "newer" one is the base.
 PathResult<void> write_changed_names(Transfer& transfer, const ChangedTrees& trees) {
   ProgressCounter steps{[](const ProgressCounter&) { return true; }};
@@ -153,9 +163,6 @@ PathResult<void> write_changed_names(Transfer& transfer, const ChangedTrees& tre
   auto match = match_names(job.trees, steps);
   if (!match) return tl::unexpected(PathError{Error(kNotAsBase), "/"});
   job.match = std::move(*match);
-  for (const TreeName& name : job.match.missing)
-    if (!check_object(job.trees.older.at(name)) || !wire::check_name(name.name))
-      return tl::unexpected(PathError{Error(kSourceFailed), job.trees.older.path_of(name)});
   // A new file with one name is created together with its data, which is faster and runs in parallel.
   std::erase_if(job.match.missing, [&](const TreeName& name) {
     const SnapshotObject& object = job.trees.older.at(name);

@@ -6,8 +6,8 @@
 // (docs/design/mirrors.md, "A round"). `trees` is the result of changes_of_volume() for the transfer's `changes`.
 namespace voldfs::dht {
 
-// The mirror's tree lacks something that the base has, so the changes cannot be applied.
-inline constexpr int kNotAsBase = EUCLEAN;
+// Returns false if the source has described trees that no file system could have. The other functions require true.
+bool are_consistent(const ChangedTrees& trees);
 
 // Removes, renames and links names, and creates directories and the files that have several names. It moves no data.
 // After a failure, the mirror must be restored to the base.

@@ -21,8 +21,9 @@ using status::Mirror;
 constexpr size_t kWorkerThreads = 128;
 constexpr std::chrono::milliseconds kSourcePoll{1'000};
 constexpr int64_t kRetryFirstMs = 1'000, kRetryLastMs = 8'000, kRetryAfterWorkMaxMs = 300'000;
-// A round that has failed so often gives way to a newer snapshot, in which the cause may have been removed.
-constexpr int kRoundFailuresMax = 3;
+// After so many failures, a round gives way to a newer snapshot, in which the cause may have been removed, and a
+// restore of the base gives way to a walk.
+constexpr int kFailuresMax = 3;
 constexpr int64_t kVerificationPeriodS = int64_t{30} * 86'400;
 // A report costs the source a write to its list, so a running round does not send one at each checkpoint.
 constexpr int64_t kProgressReportMs = 60'000, kIdleReportMs = status::kFollowerReportS * 1000 / 2;
@@ -50,19 +51,18 @@ class MirrorWorker {
   explicit MirrorWorker(Volume& volume) : volume_(volume) {}
 
   void run() {
-    for (int failures = 0; !is_replaced_;) {
+    while (!is_replaced_) {
       const int64_t started_ms = boottime_ms();
       const auto done =
           catch_up().and_then([this](bool is_idle) { return is_idle ? await_news() : Explained<void>(); });
-      failures = done ? 0 : failures + 1;
       if (done || is_replaced_) continue;
-      // A failure that comes after much work would otherwise keep the link busy all the time.
-      const bool is_outage = !connection_ || connection_->link.lost_brick() != 0 || round_failures_ < kRoundFailuresMax;
-      const int64_t worked_ms = is_outage ? 0 : std::min(boottime_ms() - started_ms, kRetryAfterWorkMaxMs);
+      // A lasting failure that comes after much work would otherwise keep the link busy all the time.
+      const bool is_lasting = std::exchange(is_about_goal_, false) && goal_failures_ >= kFailuresMax;
+      const int64_t worked_ms = is_lasting ? std::min(boottime_ms() - started_ms, kRetryAfterWorkMaxMs) : 0;
       note_error(done.error());
       connection_.reset();
-      const int64_t pause_ms = std::min(kRetryFirstMs << std::min(failures - 1, 8), kRetryLastMs);
-      std::this_thread::sleep_for(std::chrono::milliseconds(std::max(pause_ms, worked_ms)));
+      std::this_thread::sleep_for(std::chrono::milliseconds(std::max(pause_ms_, worked_ms)));
+      pause_ms_ = std::min(2 * pause_ms_, kRetryLastMs);
     }
   }
 
@@ -166,7 +166,6 @@ class MirrorWorker {
     const bool is_idle = base == newest && !mirror.round.has_value() && !mirror.snapshot.empty();
     if (is_idle) return idle(sites, *base);
     if (base != nullptr && (mirror.round.has_value() || mirror.snapshot_id != base->id)) return return_to(sites, *base);
-    round_failures_ = 0;
     const status::MirrorRound round{.snapshot = newest->name,
                                     .goal = newest->id,
                                     .base = base != nullptr ? base->id : Id(),
@@ -181,7 +180,7 @@ class MirrorWorker {
     const status::MirrorRound& round = *mirror.round;
     const Snapshot *goal = find_by_id(sites.theirs, round.goal), *base = find_by_id(sites.theirs, round.base);
     if (goal == nullptr || round.phase == status::RoundPhase::kNames) return nullptr;
-    if (goal != &newest && round_failures_ >= kRoundFailuresMax) return nullptr;
+    if (goal != &newest && goal->id == failed_goal_ && goal_failures_ >= kFailuresMax) return nullptr;
     if (mirror.needs_repair) return round.base.is_none() ? goal : nullptr;
     // The round may have been interrupted after it had taken its snapshot.
     if (find_by_id(sites.state.list, round.goal) != nullptr) return nullptr;
@@ -194,15 +193,14 @@ class MirrorWorker {
     // A repair has no base, but the source should still keep the last common snapshot.
     const Snapshot* const common = base != nullptr ? base : find_by_id(sites.theirs, sites.state.mirror->snapshot_id);
     const wire::FollowReport now{common != nullptr ? common->number : 0, goal.number, round.bytes_left};
-    const auto done =
-        report(now, sites.state.mirror->error).and_then([&] { return run_round(sites, round, goal, base); });
-    if (!done) {
-      if (sites.link.lost_brick() == 0) ++round_failures_;
-      return explain(done.error());
+    if (auto told = report(now, sites.state.mirror->error); !told) return explain(told.error());
+    if (auto done = run_round(sites, round, goal, base); !done) {
+      is_about_goal_ = done.error().is_about_goal;
+      goal_failures_ = !is_about_goal_ ? 0 : std::exchange(failed_goal_, goal.id) == goal.id ? goal_failures_ + 1 : 1;
+      return explain(done.error().message);
     }
     spdlog::info("mirror_synced snapshot={}", goal.name);
-    logged_error_.clear();
-    round_failures_ = 0;
+    note_success();
     // Rounds may follow each other without a pause, so a verification gets its turn here too.
     return report({goal.number}).and_then([&] { return verify_if_due(sites, goal); }).map([](bool) { return false; });
   }
@@ -217,7 +215,7 @@ class MirrorWorker {
                                    .started = std::time(nullptr)};
     return report({base.number}, sites.state.mirror->error)
         .and_then([&] { return sites.store([&](Mirror& mirror) { mirror.round = undo; }); })
-        .and_then([&] { return roll_back_mirror(volume_, own); })
+        .and_then([&] { return roll_back(own); })
         .and_then([&] {
           return sites.store([&](Mirror& mirror) {
             const Mirror before = mirror;
@@ -228,13 +226,36 @@ class MirrorWorker {
         .map([] { return false; });
   }
 
-  Explained<bool> idle(const MirrorSites& sites, const Snapshot& base) {
-    logged_error_.clear();
-    const auto cleared = report({base.number}).and_then([&] {
-      return sites.store([](Mirror& mirror) { mirror.error.clear(), mirror.error_since = 0; });
+  // A walk needs less memory and space than a restore, and does not mind files that are open.
+  Explained<void> roll_back(const Snapshot& own) {
+    constexpr int kCallsPerLook = 256;
+    bool is_too_large = false;
+    int calls = 0;
+    const auto done = roll_back_mirror(volume_, own, [&](const RestoreProgress&) {
+      return ++calls % kCallsPerLook != 0 || !(is_too_large = has_too_much_memory());
     });
-    if (!cleared || base.id != sites.state.mirror->snapshot_id) return cleared.map([] { return true; });
-    return verify_if_due(sites, base).map([](bool has_worked) { return !has_worked; });
+    const bool is_outage = !done && !WriteBarrier(volume_).sync();
+    rollback_failures_ = done || is_outage ? 0 : rollback_failures_ + 1;
+    if (!is_too_large && rollback_failures_ < kFailuresMax) return done;
+    rollback_failures_ = 0;
+    return store([](Mirror& mirror) { mirror.needs_repair = true; }).and_then([&](const MirrorState&) {
+      return Explained<void>(
+          explain("The mirror cannot return to snapshot " + own.name + ". The next round compares all files instead."));
+    });
+  }
+
+  void note_success() {
+    logged_error_.clear();
+    pause_ms_ = kRetryFirstMs;
+  }
+
+  Explained<bool> idle(const MirrorSites& sites, const Snapshot& base) {
+    const bool is_current = base.id == sites.state.mirror->snapshot_id;
+    const auto has_verified =
+        report({base.number}).and_then([&] { return is_current ? verify_if_due(sites, base) : false; });
+    if (has_verified != false) return has_verified.map([](bool) { return false; });
+    note_success();
+    return sites.store([](Mirror& mirror) { mirror.error.clear(), mirror.error_since = 0; }).map([] { return true; });
   }
 
   // Returns true if a verification was due.
@@ -266,8 +287,13 @@ class MirrorWorker {
   ParallelLoops loops_{kWorkerThreads};
   std::optional<SourceConnection> connection_;
   bool is_replaced_ = false;
-  // How often the present round has failed while the source could be reached.
-  int round_failures_ = 0;
+  int64_t pause_ms_ = kRetryFirstMs;
+  // How many times in a row the round to failed_goal_ has failed because of that goal, and whether that was the cause
+  // of the last error.
+  Id failed_goal_;
+  int goal_failures_ = 0;
+  bool is_about_goal_ = false;
+  int rollback_failures_ = 0;
   uint32_t seen_next_ = 0;
   int64_t seen_period_s_ = 0;
   // The last report that the source has received.

@@ -21,18 +21,22 @@ constexpr int64_t kAbandonChecksPerTimeout = 10;
 // This timeout is short because the agent's other tasks wait in the meantime.
 constexpr int64_t kScheduledRetryTimeoutMs = 5'000;
 
-// Returns true if a mirror of this volume, or this volume as a mirror, would have to compare all files without the
-// snapshot. That includes the way back after a promotion.
-bool is_needed_by_mirror(const Snapshot& snapshot, const status::Mirroring& records, const VolumeMap& map) {
+// Removes the snapshots from `expired` without which a mirror would have to compare all files. That concerns the
+// mirrors of this volume, this volume as a mirror, and the way back after a promotion.
+void spare_for_mirrors(std::vector<Snapshot>& expired, const SnapshotList& list, const VolumeMap& map) {
+  const status::Mirroring records = mirroring_of(list);
   const auto is_recent = [](int64_t time_s) { return std::time(nullptr) - time_s < status::kMirrorSpareS; };
   const status::Mirror& own = *records.mirror;
-  if ((snapshot.id == own.snapshot_id || snapshot.id == own.round->base) &&
-      (own.state != status::MirrorState::kPromoted || is_recent(own.state_since)))
-    return true;
-  return std::ranges::any_of(records.followers, [&](const status::Follower& each) {
-    return (snapshot.number == each.base || snapshot.number == each.goal) && is_recent(each.reported) &&
-           map.keys.find(each.key) != nullptr;
-  });
+  if (own.state != status::MirrorState::kPromoted || is_recent(own.state_since))
+    std::erase_if(expired,
+                  [&](const Snapshot& each) { return each.id == own.snapshot_id || each.id == own.round->base; });
+  for (const status::Follower& follower : records.followers) {
+    if (!is_recent(follower.reported) || map.keys.find(follower.key) == nullptr) continue;
+    // As for snapshots in use, two slots stay free. A follower must not be able to stop the schedule.
+    for (const uint32_t number : {follower.base, follower.goal})
+      if (list.snapshots.size() - expired.size() + 2 < kSnapshotsMax)
+        std::erase_if(expired, [&](const Snapshot& each) { return each.number == number; });
+  }
 }
 
 }  // namespace
@@ -144,8 +148,7 @@ Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   const std::vector<Snapshot>& all = found->list.snapshots;
   if (all.size() + 1 < kSnapshotsMax && std::ranges::any_of(all, is_recent_undo)) return {};
   std::vector<Snapshot> expired = schedule_.expired(found->list);
-  const status::Mirroring mirroring = mirroring_of(found->list);
-  std::erase_if(expired, [&](const Snapshot& each) { return is_needed_by_mirror(each, mirroring, *volume_->map()); });
+  spare_for_mirrors(expired, found->list, *volume_->map());
   defer_snapshots_in_use(expired, all.size());
   for (const Snapshot& snapshot : expired) {
     if (count_max-- == 0 || thread_.stop_token().stop_requested()) break;

@@ -187,7 +187,8 @@ class MirrorTransfer : public testing::Test {
     dht::ProgressCounter counter{[](const dht::ProgressCounter&) { return true; }};
     const auto trees = pair.load_changed(1'000).and_then([&] { return dht::changes_of_volume(pair, counter); });
     dht::Transfer transfer(options_for(pair.newer, &pair, steps));
-    return trees && dht::write_changed_names(transfer, *trees) && dht::write_changed_objects(transfer, *trees, {});
+    return trees && dht::are_consistent(*trees) && dht::write_changed_names(transfer, *trees) &&
+           dht::write_changed_objects(transfer, *trees, {});
   }
 
   // Makes the volume a mirror whose writer is a new client.

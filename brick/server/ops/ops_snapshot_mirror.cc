@@ -43,6 +43,8 @@ Result<void> note_follower(Call& call, SnapshotList& list) {
     if (all.followers.size() >= wire::kFollowersMax) return fail(EUSERS);
     follower = all.followers.insert(follower, {.key = key, .since = now_s});
   }
+  // Each report is a synced write, so a hostile mirror must not be able to send many.
+  if (follower->reported == now_s) return fail(EBUSY);
   if (const Snapshot* base = list.find(report.base)) follower->base_taken = base->created_s;
   follower->base = report.base, follower->goal = report.goal;
   follower->reported = now_s;

@@ -35,6 +35,13 @@ bool is_in_use(const LayerSet& set, size_t at) {
          set.list.is_deleted(set.all[at + 1]->number);
 }
 
+// A mirror changes its note often, which does not concern the index.
+bool differs_only_in_note(const LayerSet& before, const LayerSet& after) {
+  SnapshotList list = before.list;
+  list.mirroring = after.list.mirroring;
+  return before.list.mirroring != after.list.mirroring && list == after.list && before.all == after.all;
+}
+
 }  // namespace
 
 Usage Usage::of(const struct stat& record) {
@@ -114,7 +121,7 @@ void Layers::publish(LayerSet set) {
   // The old index is freed after the lock is released, because every change waits for that lock.
   std::shared_ptr<RecordIndex> outdated;
   const MutexLock lock(mutex_);
-  outdated.swap(index_);
+  if (!set_ || !differs_only_in_note(*set_, set)) outdated.swap(index_);
   checked_ = {};
   set_ = std::make_shared<const LayerSet>(std::move(set));
   is_keeping_ = !set_->active().empty();
