@@ -197,10 +197,10 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(status quickstart PROPERTIES LABELS mount.managed.fault TIMEOUT 600 COST 30)
   add_test(NAME field_notes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_field_notes.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(field_notes PROPERTIES LABELS mount.slow TIMEOUT 300)
-  foreach(what metrics mounts server snapshots prometheus browser faults)
+  foreach(what metrics mounts server snapshots mirrors prometheus browser faults)
     add_test(NAME monitoring.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/monitoring/run ${CMAKE_BINARY_DIR} ${what})
   endforeach()
-  set_tests_properties(monitoring.metrics monitoring.mounts monitoring.server monitoring.snapshots
+  set_tests_properties(monitoring.metrics monitoring.mounts monitoring.server monitoring.snapshots monitoring.mirrors
     PROPERTIES LABELS mount.managed.fault TIMEOUT 300)
   set_tests_properties(monitoring.prometheus monitoring.browser monitoring.faults
     PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
