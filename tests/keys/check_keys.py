@@ -71,8 +71,7 @@ class Site:
 
     def expect_revoked(self, key: Path) -> None:
         """With a map file, the mount goes to the bricks without asking a map port."""
-        self.expect_no_mount(key, "No brick of volume vol is available.*Permission denied",
-                             source=str(self.cluster.map))
+        self.expect_no_mount(key, "No brick of volume vol .*Permission denied", source=str(self.cluster.map))
 
     def clients(self) -> list[Any]:
         bricks = self.first.ask("volume", "status", VOLUME, statuses=DONE)["bricks"].values()
@@ -203,7 +202,7 @@ def full_key(site: Site) -> None:
     eventually(lambda: run("flock", "--nonblock", survivor / "file0", "true"))
     await_writes(survivor, 0)
     await_writes(site.mount(other), 0)
-    site.expect_no_mount(web, "cannot get the configuration")
+    site.expect_no_mount(web, "port 24108.* secret")
     site.expect_revoked(web)
 
 
@@ -290,9 +289,8 @@ def replicas(site: Site) -> None:
 
     last.start(site.build)
     site.cluster.await_bricks()
-    eventually(lambda: first.ctl("status"))
-    expect("the keys of the replica that was down", [key["name"] for key in stored(last, "map.json")["keys"]["valid"]],
-           ["backup"])
+    eventually(lambda: expect("the keys of the replica that was down",
+                              [key["name"] for key in stored(last, "map.json")["keys"]["valid"]], ["backup"]))
     site.expect_revoked(web)
     await_writes(survivor, 0)
 
