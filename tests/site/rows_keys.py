@@ -11,7 +11,7 @@ from state import Site
 from table import row
 from verdicts import check_snapshot, is_automatic, known_snapshots
 
-KEY_MOUNT_POINT = f"{HOME}/mount-with-key"
+KEY_MOUNT_POINT, KEY_MAPS = f"{HOME}/mount-with-key", f"{HOME}/maps-with-key"
 
 
 # The first key locks the previous release out.
@@ -24,11 +24,13 @@ def use_key(site: Site, chance: random.Random) -> None:
     def is_listed() -> bool:
         return name in [key["name"] for key in site.cluster.ask("volume", "key", VOLUME, "list")["keys"]]
 
-    def mount(*statuses: int) -> None:
+    def mount(status: int) -> None:
+        machine.run("rm", "-rf", KEY_MAPS)  # With a cached map, a mount that is refused would wait for the bricks.
         run(*machine.program("mount.voldfs"), site.source(f"snaps/{snapshot}/{VOLUME}" if snapshot else VOLUME),
-            KEY_MOUNT_POINT, "-o", f"transport=tcp,secret={HOME}/key,map-cache={HOME}/maps,log-file={HOME}/key.log",
-            statuses=statuses)
+            KEY_MOUNT_POINT, "-o", f"transport=tcp,secret={HOME}/key,map-cache={KEY_MAPS},log-file={HOME}/key.log",
+            statuses=(status,))
 
+    site.note(f"{machine} reads {snapshot or 'the volume'} with the key {name}")
     if not volume(site, chance, "key", "add", name, *["snapshots"] * bool(snapshot), is_done=is_listed):
         return
     (machine.home / "key").touch(mode=0o600)
