@@ -27,6 +27,8 @@ void spare_for_mirrors(std::vector<Snapshot>& expired, const SnapshotList& list,
   const status::Mirroring records = mirroring_of(list);
   const auto is_recent = [](int64_t time_s) { return std::time(nullptr) - time_s < status::kMirrorSpareS; };
   const status::Mirror& own = *records.mirror;
+  // Until it has a common snapshot, any snapshot of a new mirror may turn out to be the base.
+  if (list.mirroring.is_read_only && own.snapshot.empty()) expired.clear();
   if (own.state != status::MirrorState::kPromoted || is_recent(own.state_since))
     std::erase_if(expired,
                   [&](const Snapshot& each) { return each.id == own.snapshot_id || each.id == own.round->base; });
