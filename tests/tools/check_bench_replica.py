@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests tools/bench --replica, --converged, --slow-disk, --snapshots and --scale: goals, and short runs.
+"""Tests tools/bench --replica, --converged, --slow-disk, --snapshots, --mirror and --scale: goals, and short runs.
 usage: check_bench_replica.py BUILD"""
 
 import json
@@ -14,6 +14,8 @@ BUILD = sys.argv.pop(1)
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(TOOLS))
 from benchmark.converged.requests import Requests  # noqa: E402
+from benchmark.mirror import rows as mirror_rows, table as mirror_table  # noqa: E402
+from benchmark.mirror.site import Time  # noqa: E402
 from benchmark.replica import rounds  # noqa: E402
 from benchmark.scale import table as scale_table  # noqa: E402
 from benchmark.slow_disk import table as slow_disk_table  # noqa: E402
@@ -146,6 +148,33 @@ class SnapshotsTest(unittest.TestCase):
         self.assertEqual((len(results["snapshots"]), list(results["pauses_ms"])), (13, ["20", "60"]))
         for name, row in (results["snapshots"] | results["pauses_ms"]).items():
             self.assertGreater(min(row["cells"].values()), 0, name)
+
+
+class MirrorTest(unittest.TestCase):
+    def test_goals(self) -> None:
+        def verdicts(row: str, **seconds: float) -> list[bool | None]:
+            times = {name: [Time(value)] for name, value in seconds.items()}
+            return list(mirror_table.line(row, times, mirror_rows.FULL).goals.values())
+
+        self.assertEqual([verdicts("large", voldfs=seconds) for seconds in (53, 54)], [[True], [False]])
+        self.assertEqual([verdicts("small", voldfs=seconds, rsync=10) for seconds in (10, 11)], [[True], [False]])
+        self.assertEqual([verdicts("changes", voldfs=seconds, rsync=40) for seconds in (2, 3)], [[True], [False]])
+        self.assertEqual(verdicts("changes", voldfs=2), [None])
+
+    def test_bad_options_are_refused(self) -> None:
+        for words in ("--snapshots", "--rtt=1ms", "--row=tar-x", "--targets=local", "--targets=glusterfs",
+                      "--rounds=0"):
+            self.assertEqual(bench("--mirror", words).returncode, 2, words)
+
+    def test_the_mirror_runs_each_row(self) -> None:
+        if not Path(BUILD, "bin/voldmgmt").exists():
+            self.skipTest("the build has no management plane")
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--mirror", "--quick", "--targets=voldfs", "--settle=0", f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            rows = json.load(output)["mirror"]
+        self.assertEqual([row["cells"]["voldfs"] > 0 for row in rows.values()], [True] * 3)
+        self.assertLess(rows["large"]["cells"]["of link"], 1)
 
 
 class ScaleTest(unittest.TestCase):

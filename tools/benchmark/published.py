@@ -25,6 +25,7 @@ PARTS = {
     "snapshots": ["--snapshots", "--names=100000", ROUNDS],
     "snapshots-xfs": ["--snapshots", "--file-system=xfs", ROUNDS],
     "snapshots-btrfs": ["--snapshots", "--file-system=btrfs", ROUNDS],
+    "mirror": ["--mirror"],
     "network": ["--rtt=0.5ms", "--targets=voldfs-tls,glusterfs", ROUNDS],
     "local": ["--targets=local,voldfs,glusterfs", "--threads=1", "--sections=names,data,shared", ROUNDS],
     "rebalance": ["--rebalance", "--row=foreground-large", ROUNDS],

@@ -1,0 +1,1 @@
+"""A mirror at another site, beside rsync and GlusterFS's geo-replication: tools/bench --mirror."""
