@@ -1,0 +1,220 @@
+"""Each snapshot of the mirror equals the source's, whatever has changed, and whatever happens during a round."""
+
+import os
+import signal
+
+from harness.checks import eventually, expect
+from harness.mirrors import holes_of
+from mirror.changes import Changer, write_unnoticed
+from mirror.sites import KIB, MIB, TEMPORARY, MakeSites, Shape, Site, Sites, kill
+
+CHANGES_PER_ROUND = 40
+FURTHER_SLICES_MAX = 6
+CATCH_TRIES = 5
+
+
+def start_with_tree(sites: Sites) -> Changer:
+    changer = Changer(sites.source.root, sites.chance, sites.work / "changes.txt")
+    changer.populate()
+    sites.start()
+    return changer
+
+
+def kill_in(sites: Sites, changer: Changer, phase: str, kills_bricks: bool = False) -> None:
+    """A short phase can pass unseen, and then another round is tried."""
+    for _ in range(CATCH_TRIES):
+        changer.change(CHANGES_PER_ROUND)
+        name, worker = sites.freeze_round(phase, sites.chance.choice((0, sites.chance.randrange(FURTHER_SLICES_MAX))))
+        if worker:
+            print(f"  {name}: killing the {'bricks' if kills_bricks else 'worker'} in the phase {phase}", flush=True)
+            kill(*(sites.copy.brick_pids() if kills_bricks else [worker]))
+            sites.copy.await_health()
+        sites.round(name)
+        if worker:
+            return
+    expect(f"whether one of {CATCH_TRIES} rounds was seen in the phase {phase}", False, True)
+
+
+def restore_source(sites: Sites, changer: Changer) -> None:
+    """The restore takes a snapshot of its own, which the mirror must not follow."""
+    changer.change(CHANGES_PER_ROUND)
+    sites.source.ask("snapshot", "restore", f"vol@{sites.chance.choice(list(sites.trees))}")
+    changer.look()
+    sites.round()
+    expect("the mirror's temporary snapshots", [name for name in sites.copy.snapshots() if TEMPORARY in name], [])
+
+
+def few_rounds(sites: Sites, phases: tuple[str, ...]) -> None:
+    changer = start_with_tree(sites)
+    changer.change(CHANGES_PER_ROUND)
+    sites.round()
+    for phase in phases:
+        kill_in(sites, changer, phase)
+    restore_source(sites, changer)
+    sites.expect_snapshot("s1")
+
+
+def many_rounds(sites: Sites, phases: tuple[str, ...]) -> None:
+    changer, chance = start_with_tree(sites), sites.chance
+
+    def plain() -> None:
+        changer.change(chance.choice((1, 5, CHANGES_PER_ROUND)))
+        sites.round()
+
+    def skipping() -> None:
+        """The mirror may leave snapshots out, or begin one and find a newer one afterwards."""
+        for _ in range(3):
+            changer.change(CHANGES_PER_ROUND // 2)
+            name = sites.take()
+        sites.round(name)
+
+    def growing(site: Site) -> None:
+        changer.change(CHANGES_PER_ROUND)
+        name = sites.take()
+        site.grow()
+        sites.round(name)
+
+    def killing_source() -> None:
+        changer.change(CHANGES_PER_ROUND)
+        name, worker = sites.freeze_round(chance.choice(phases))
+        kill(*sites.source.brick_pids())
+        if worker:
+            os.kill(worker, signal.SIGCONT)
+        sites.round(name)
+        sites.source.await_health()
+
+    kinds = [*[plain] * 16, *[skipping] * 3, *[lambda: restore_source(sites, changer)] * 2, killing_source,
+             lambda: growing(sites.source), lambda: growing(sites.copy),
+             *(lambda phase=phase, bricks=bricks: kill_in(sites, changer, phase, bricks)
+               for phase in phases for bricks in (False, False, False, True))]
+    for kind in chance.sample(kinds, len(kinds)):
+        kind()
+    sites.expect_all_snapshots()
+
+
+def rounds(make: MakeSites) -> None:
+    few_rounds(make(source=Shape(bricks=2)), ("names", "data"))
+
+
+def walks(make: MakeSites) -> None:
+    few_rounds(make(copy=Shape(bricks=2), changes_max=1), ("walk",))
+
+
+def long_rounds(make: MakeSites) -> None:
+    many_rounds(make(source=Shape(bricks=2), copy=Shape(replicas=3)), ("names", "data"))
+
+
+def long_walks(make: MakeSites) -> None:
+    many_rounds(make(source=Shape(replicas=3), copy=Shape(bricks=2), changes_max=1), ("walk",))
+
+
+def lost_base(make: MakeSites) -> None:
+    """Without a common snapshot, the mirror compares everything, and still sends only the differences."""
+    sites = make()
+    image = sites.write("image", 16 * MIB)
+    sites.start()
+    changer = Changer(sites.write("tree/file", KIB).parent, sites.chance, sites.work / "changes.txt")
+    for round_number, site in enumerate((sites.source, sites.copy)):
+        sites.copy.mirror("stop")
+        base = sites.copy.status()["snapshot"]
+        write_unnoticed(image, (5 + round_number) * MIB, b"new")
+        name = sites.take()
+        site.ask("snapshot", "delete", f"{site.volume}@{base}")
+        sites.round(name, lambda: sites.copy.mirror("start")).expect_below(f"a base lost by {site.volume}", MIB)
+        changer.populate()
+        sites.round()
+
+
+def lost_goal(make: MakeSites) -> None:
+    """The source deletes the snapshot that the mirror is copying."""
+    sites = make()
+    changer = start_with_tree(sites)
+    sites.write("large", 8 * MIB)
+    changer.change(CHANGES_PER_ROUND)
+    name, worker = sites.freeze_round("data")
+    expect("whether the round was caught", bool(worker), True)
+    sites.source.ask("snapshot", "delete", f"vol@{name}")
+    changer.change(CHANGES_PER_ROUND)
+    sites.round(begin=lambda: os.kill(worker, signal.SIGCONT))
+    sites.expect_all_snapshots()
+
+
+def verify(make: MakeSites) -> None:
+    sites = make()
+    sites.copy.ask("volume", "set", "copy", "brick.write-protect", "off")
+    sites.write("home/report", 3 * MIB)
+    sites.write("home/other", 100 * KIB)
+    (sites.source.root / "zeros").write_bytes(bytes(MIB))
+    sites.start()
+    expect("the holes in the copy of a file that is not sparse", holes_of(sites.copy.root / "zeros"), [])
+
+    def verified() -> tuple[int, list[str]]:
+        done = sites.copy.attempt("mirror", "verify", "copy")
+        found = sites.copy.status()["verification"]
+        expect(f"whether the verification has ended, and the exit status ({done.stderr})",
+               (bool(found["finished"]), done.returncode), (True, int(found["differences"] > 0)))
+        return found["differences"], found["paths"]
+
+    expect("what the verification of a good mirror has found", verified(), (0, []))
+    write_unnoticed(sites.copy.bricks[0] / "home/report", 2 * MIB + 5, b"damage")
+    expect("what the verification has found", verified(), (1, ["/home/report"]))
+    name = sites.take()
+    before = sites.copy.received_bytes()
+    sites.copy.await_snapshot(name)
+    expect("whether the repair has sent little", sites.copy.received_bytes() - before < MIB, True)
+    sites.copy.mount(fresh := sites.work / "fresh")  # The first mount has not been told of the damage.
+    sites.copy.root = fresh
+    sites.expect_mirrored(name)
+    expect("what the verification has found after the repair", verified(), (0, []))
+    expect("whether a repair is still due", sites.copy.status()["needs_repair"], False)
+
+
+def schedules(make: MakeSites) -> None:
+    sites = make()
+    source, copy = sites.source, sites.copy
+
+    def await_newer(count: int) -> None:
+        """Waits until the source's schedule has taken so many snapshots."""
+        known, seen = set(source.snapshots()), set()
+        eventually(lambda: expect("whether the schedule has gone on",
+                                  len(seen.update(source.snapshots()) or seen - known) >= count, True), poll_s=0.3)
+
+    # A source that takes many snapshots cannot push the mirror's old ones out.
+    sites.write("file", 8 * MIB)
+    first = sites.take()
+    sites.create(keep=None)
+    sites.round(first, lambda: copy.mirror("start"))
+    for number in range(40):
+        sites.write("small", 100 + number)
+        name = sites.take()
+        copy.await_snapshot(name)
+    sites.expect_snapshot(first)
+    eventually(lambda: expect(f"whether the mirror's schedule has thinned {copy.snapshots()} out",
+                              len(copy.snapshots()) <= 4, True))
+    sites.expect_mirrored(name)
+
+    # The source's schedule spares the base of a mirror that has fallen behind, and both sites say that it is late.
+    source.ask("snapshot", "config", "vol", "keep", "2x2s")
+    copy.await_status("the mirror follows the schedule", lambda mirror: mirror["snapshot"].startswith("auto"))
+    eventually(lambda: expect("the base that the source knows", source.overview()["followers"][0]["snapshot"],
+                              copy.status()["snapshot"]))
+    copy.cut_link()
+    await_newer(6)
+    base = copy.status()["snapshot"]
+    expect(f"whether the source still has {base} among {source.snapshots()}", base in source.snapshots(), True)
+    expect(f"whether the others of {source.snapshots()} expire",
+           len([name for name in source.snapshots() if name.startswith("auto")]) <= 5, True)
+    copy.await_status("the mirror is late", lambda mirror: mirror["late"])
+    copy.await_error()
+    eventually(lambda: expect("whether the source calls it late", source.overview()["followers"][0]["late"], True))
+    for site in (source, copy):
+        for words in (("mirror", "status", site.volume), ("status",)):
+            expect(f"the exit status of {words} at {site.volume}", site.attempt(*words).returncode, 1)
+    copy.repair_link()
+    copy.await_status("the mirror has caught up", lambda mirror: not mirror["late"] and not mirror["error"])
+    eventually(lambda: expect(f"whether the former base {base} is left", base in source.snapshots(), False))
+    for site in (source, copy):
+        eventually(lambda: site.ask("mirror", "status", site.volume, statuses=(0,)))
+
+
+CHECKS = (rounds, walks, long_rounds, long_walks, lost_base, lost_goal, verify, schedules)
