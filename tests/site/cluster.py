@@ -49,10 +49,12 @@ class Cluster:
         self.site = site
         self.seen: dict[str, Any] = {}
 
-    def voldctl(self, *words: str, kill_when: Callable[[], bool] | None = None, keep_as: str = "") -> Answer | None:
-        """Returns None if the command was killed."""
-        self.site.note(f"{self.site.admin}: voldctl {shlex.join(words)}")
-        with subprocess.Popen(self.site.admin.voldctl("--json", *words), stdin=subprocess.DEVNULL,
+    def voldctl(self, *words: str, kill_when: Callable[[], bool] | None = None, keep_as: str = "",
+                on: Machine | None = None) -> Answer | None:
+        """Returns None if the command was killed. `on` takes the place of the administrator's server."""
+        on = on or self.site.admin
+        self.site.note(f"{on}: voldctl {shlex.join(words)}")
+        with subprocess.Popen(on.voldctl("--json", *words), stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
             hang = threading.Timer(HANG_ANYWAY_S, self.site.findings.abort, [f"voldctl {shlex.join(words)} hangs"])
             hang.start()

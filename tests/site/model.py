@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness import acls
 from harness.checks import Failed, expect
 
 PROBES = "/probes"  # The probes keep changing this directory, so it is no part of the model.
@@ -26,6 +27,7 @@ class Inode:
     data: bytes = b""  # of a symbolic link, its target
     attributes: frozenset[tuple[str, bytes]] = frozenset()
     mtime_ns: int = 0  # only of regular files
+    acl_users: tuple[tuple[int, int], ...] = ()  # the ACL's named users and their permissions; chmod changes the rest
 
     @property
     def is_directory(self) -> bool:
@@ -37,7 +39,7 @@ class Inode:
 
     def __repr__(self) -> str:
         return (f"<{stat.filemode(self.mode)} owner={self.owner} size={len(self.data)} crc={zlib.crc32(self.data):08x} "
-                f"mtime={self.mtime_ns} {sorted(self.attributes)}>")
+                f"mtime={self.mtime_ns} {sorted(self.attributes)} {self.acl_users}>")
 
 
 def is_below(path: str, top: str) -> bool:
@@ -95,14 +97,16 @@ def read_inode(path: str) -> tuple[int, Inode]:
     status = os.lstat(path)
     if stat.S_ISLNK(status.st_mode):
         return status.st_ino, Inode(status.st_mode, status.st_uid, os.fsencode(os.readlink(path)))
-    attributes = frozenset((name, os.getxattr(path, name)) for name in os.listxattr(path) if name.startswith("user."))
+    names = os.listxattr(path)
+    attributes = frozenset((name, os.getxattr(path, name)) for name in names if name.startswith("user."))
+    users = acls.named_users(os.getxattr(path, acls.ACCESS)) if acls.ACCESS in names else ()
     if not stat.S_ISREG(status.st_mode):
-        return status.st_ino, Inode(status.st_mode, status.st_uid, attributes=attributes)
+        return status.st_ino, Inode(status.st_mode, status.st_uid, attributes=attributes, acl_users=users)
     with open(path, "rb", buffering=0) as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         data = file.readall()
     expect(f"the size of {path}", status.st_size, len(data))
-    return status.st_ino, Inode(status.st_mode, status.st_uid, data, attributes, status.st_mtime_ns)
+    return status.st_ino, Inode(status.st_mode, status.st_uid, data, attributes, status.st_mtime_ns, users)
 
 
 def read_tree(root: Path, timed: Timer, top: str = "/") -> Tree:

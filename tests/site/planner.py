@@ -12,6 +12,7 @@ from table import CONDITIONS, ROWS, Row
 Pair = tuple[str, str]
 AIMED_SHARE = 0.35  # of the choices begin with a pair, and bring about its condition
 SNAPSHOT_SHARE = 0.25  # Most sites have snapshots most of the time.
+MIRROR_SHARE = 0.4  # The mirror comes early, but some actions meet a volume that has never had a snapshot.
 NEW_PAIR_WEIGHT = 1.5
 PREPARATIONS_MAX = 5
 # A site with images begins with these rows, so that its faults meet shared blocks.
@@ -51,6 +52,8 @@ class Planner:
                 name = self.chance.choice(overdue)
                 self.ages[name] //= 3  # Its cure may fail for now.
                 rows = self.way_to(ROWS[self.chance.choice(CONDITIONS[name].cures)])
+            elif ROWS["mirror-create"].is_possible(self.site) and self.chance.random() < MIRROR_SHARE:
+                rows = iter([ROWS["mirror-create"]])
             elif "snapshots" not in self.site.conditions and self.chance.random() < SNAPSHOT_SHARE:
                 rows = iter([ROWS["snapshot-create"]])
             elif self.site.shape.images and self.chance.random() < RISK_SHARE:

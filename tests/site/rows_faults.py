@@ -202,6 +202,8 @@ def kill_management(site: Site, _chance: random.Random) -> None:
     site.has_management = False
     for server in site.servers:
         server.stop_management(signal.SIGKILL)
+    if site.offsite:
+        site.offsite.stop_management()
 
 
 @row(0.3, needs=["no-management"])
@@ -210,6 +212,8 @@ def start_management(site: Site, _chance: random.Random) -> None:
     for server in site.servers:
         if server.is_on:
             server.start_management()
+    if site.offsite:
+        site.offsite.start_management()
     if not site.fault:
         site.cluster.await_management(site.servers)
 

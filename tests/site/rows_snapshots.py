@@ -44,7 +44,14 @@ def take(site: Site, chance: random.Random, tree: Tree | None) -> str | None:
         return None
     counters = {probe: range(least, probe.attempted + 1) for probe, least in synced.items()}
     site.snapshots[name] = Snapshot(tree, counters)
+    site.remember_snapshots()
     return name
+
+
+def make_way(site: Site, chance: random.Random) -> None:
+    """Deletes snapshots until another one may be taken."""
+    while len(site.snapshots) >= SNAPSHOTS_MAX and not site.fault:
+        delete(site, chance, chance.choice(list(site.snapshots)))
 
 
 def compare_with_previous(site: Site, name: str | None) -> None:
@@ -55,8 +62,7 @@ def compare_with_previous(site: Site, name: str | None) -> None:
 
 @row(4, ["snapshot create"], refused_in=NEEDS_ROOM, beside_work=False)
 def snapshot_create(site: Site, chance: random.Random) -> None:
-    while len(site.snapshots) >= SNAPSHOTS_MAX and not site.fault:
-        delete(site, chance, chance.choice(list(site.snapshots)))
+    make_way(site, chance)
     compare_with_previous(site, take(site, chance, site.tree.copy()))
 
 

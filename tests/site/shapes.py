@@ -12,6 +12,9 @@ ARCHIVE_SHARE = 0.7
 USES_SHARE = 0.6
 FILE_SYSTEMS = {"ext4": 4, "xfs": 1, "btrfs": 1, "mixed": 1}  # with their weights
 CLIENT_LINKS = ("1000mbit", "100mbit", "10mbit", "100mbit,20ms", "100mbit,50ms", "100mbit,20ms,1%")
+MIRRORS = {"plain": 3, "bricks": 2, "replica": 2}  # one brick, two bricks, or one replica set; with their weights
+MIRROR_FILE_SYSTEMS = ("ext4", "ext4", "xfs", "btrfs")
+MIRROR_LINKS = ("1000mbit", "100mbit", "100mbit,20ms", "100mbit,50ms", "20mbit,20ms", "100mbit,20ms,1%")
 
 
 @dataclass(frozen=True)
@@ -27,6 +30,9 @@ class Shape:
     archive: int = 0  # The volume has so many further files, which nobody changes, and begins with few free inodes.
     uses: int = 0  # With 1, the machines and the volume have all settings that the pages in docs/uses ask for.
     images: int = 0  # With 1, users copy and change images all the time, so that the bricks have shared blocks.
+    mirror: str = "none"  # Otherwise another cluster has a volume of this shape, which becomes a mirror.
+    mirror_fs: str = "ext4"
+    mirror_link: str = "1000mbit"
 
     @staticmethod
     def draw(seed: int, has_old_build: bool, fs: str | None = None) -> "Shape":
@@ -39,6 +45,9 @@ class Shape:
                       chance.choice(CLIENT_LINKS),
                       chance.choice((0, 0, 0, 0, 1, 2)) * has_old_build, chance.choice((0, 1, 1)))
         shape = replace(shape, fs=fs or shape.fs, images=int((fs or shape.fs) != "ext4"))
+        other = random.Random(f"mirror {seed}")
+        shape = replace(shape, mirror=other.choices(list(MIRRORS), list(MIRRORS.values()))[0],
+                        mirror_fs=other.choice(MIRROR_FILE_SYSTEMS), mirror_link=other.choice(MIRROR_LINKS))
         if shape.old:
             return replace(shape, tuned=1)  # Release 0.4.0 stalls when a reply fills a socket's buffer.
         can_have_archive = (shape.fs, shape.sets) == ("ext4", 1) and "ms" not in shape.servers

@@ -22,6 +22,7 @@ from harness.checks import Failed, eventually, run
 from harness.network import Link, Network
 from machines import MOUNT_POINT, NO_LEASES, Disk, Machine
 from model import PROBES, Timer, Tree, read_tree
+from offsite import Offsite
 from probes import Probe
 from shapes import SERVERS, Shape
 from work import HOMES, Work
@@ -82,6 +83,8 @@ class Site:
         network = Network(shape.seed)
         hosts = [network.add_host(f"server{number}", Link.parse(shape.servers)) for number in range(1, SERVERS + 1)]
         hosts.append(network.add_host("client", Link.parse(shape.client)))
+        if shape.mirror != "none":
+            hosts.append(network.add_host("offsite", Link.parse(shape.mirror_link)))
         for host in hosts if shape.tuned else ():
             host.run(f"echo 4096 {TUNED_BYTES} {TUNED_BYTES} >/proc/sys/net/ipv4/tcp_wmem")
         (work / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{at.address} {at.name}\n" for at in hosts))
@@ -90,7 +93,9 @@ class Site:
         # The first server is up to date, because the administrator works there.
         self.machines = [Machine(work, host, old_build if old_build and 0 < number <= shape.old else build,
                                  has_own_clock=number in (2, SERVERS), is_gateway=bool(shape.uses))
-                         for number, host in enumerate(hosts)]
+                         for number, host in enumerate(hosts[:SERVERS + 1])]
+        self.offsite = None if shape.mirror == "none" else Offsite(
+            self, Machine(work, hosts[-1], build, has_own_clock=False, is_gateway=False))
         *self.servers, self.client = self.machines
         self.slow_server = self.servers[shape.seed % SERVERS]  # Only its disks can be made slow.
         self.lane = start_lane()  # of all client work
@@ -172,7 +177,8 @@ class Site:
         return self.is_sound(machine) and machine.is_mounted
 
     def is_served(self, machine: Machine) -> bool:
-        return self.is_usable(machine) and self.is_serving and time.monotonic() >= self.served_from
+        return (machine in self.machines and self.is_usable(machine) and self.is_serving
+                and time.monotonic() >= self.served_from)
 
     def allow_wait(self, seconds: float) -> None:
         """Suspends check 4 for a wait that the manual describes."""
@@ -284,6 +290,11 @@ class Site:
         for probe in self.probes:
             with suppress(OSError):
                 probe.step()
+
+    def remember_snapshots(self) -> None:
+        """The mirror may still have a snapshot that the site has deleted."""
+        if self.offsite:
+            self.offsite.models |= self.snapshots
 
     def forget_unlisted_snapshots(self) -> None:
         listed = {each["name"] for each in self.cluster.seen["snapshots"].get("snapshots", [])}

@@ -12,6 +12,7 @@ import rows_clients  # noqa: F401
 import rows_clones
 import rows_faults
 import rows_keys  # noqa: F401
+import rows_mirror
 import rows_mistakes  # noqa: F401
 import rows_mounts  # noqa: F401
 import rows_settings  # noqa: F401
@@ -71,9 +72,11 @@ class Trial:
     def keep_evidence(self) -> None:
         self.site.cluster.voldctl("status", keep_as="status.json")
         self.site.cluster.voldctl("volume", "status", VOLUME, keep_as="bricks.json")
+        if self.site.offsite:
+            self.site.offsite.voldctl("mirror", "status", keep_as="mirror.json")
 
     def end_mounts(self) -> None:
-        for machine in self.site.machines:
+        for machine in self.site.machines + ([self.site.offsite.machine] if self.site.offsite else []):
             if machine.is_on:
                 end_processes(machine.processes("voldfs"), signal.SIGKILL)
 
@@ -141,6 +144,8 @@ class Trial:
         site.may_be_refused = False
         site.mend()
         site.make_room()
+        if site.offsite:
+            rows_mirror.resume(site)
         rows_faults.set_clock(site, chance)
         if not site.has_management:
             rows_faults.start_management(site, chance)
@@ -159,6 +164,10 @@ class Trial:
             self.look()
         follow_advice(site, chance)
         self.look()
+        if site.offsite:
+            rows_mirror.catch_up(site, chance)
+            self.tell(f"{site.offsite.checked_count} snapshot(s) of the mirror have been compared with their models")
+            rows_mirror.shut_down(site)
         self.tell("the last checks")
         rows_clones.expect_sharing_proven(site, chance)
         for machine in site.machines:
@@ -174,4 +183,6 @@ class Trial:
         eventually(lambda: expect("check 7: the stopped bricks that are protected",
                                   [disk.brick for disk in disks if disk.is_protected()], []))
         check_no_crash(site)
-        check_bricks(site)
+        check_bricks(site, disks, site.cluster.is_replicated)
+        if site.offsite:
+            check_bricks(site, site.offsite.machine.disks, site.offsite.is_replicated)

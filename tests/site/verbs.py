@@ -10,6 +10,7 @@ READ_ONLY = {
     "status", "doctor", "events", "top", "get-state", "dashboard", "pool list", "peer status", "peer token",
     "webhook list", "map show", "map place", "volume info", "volume list", "volume status", "volume top", "volume get",
     "volume ok-to-stop", "volume secret", "volume map", "snapshot list", "snapshot info", "snapshot status",
+    "mirror status",
 }
 EXCUSED = {
     "map create": "It writes a file, for a volume without a cluster.",

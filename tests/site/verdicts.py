@@ -15,7 +15,7 @@ from quota.quota_site import SLACK, expect_between, walk
 from state import Site, Snapshot
 
 PROTECTION_S = 20  # for a brick that is starting, or whose server has just come back
-CRASH = re.compile(r"brick_died .*signal=(?!9\b|15\b)|CHECK failed|terminate called")
+CRASH = re.compile(r"(?:brick_died .*signal|mirror_worker_ended status)=(?!9\b|15\b)|CHECK failed|terminate called")
 
 
 def check_tree(site: Site, machine: Machine, top: str = "/") -> None:
@@ -46,6 +46,7 @@ def check_list(site: Site) -> None:
     expect("check 2: the snapshots that have gone",
            [name for name in site.snapshots if name not in listed and not is_automatic(name)], [])
     site.snapshots = {name: site.snapshots.get(name) or Snapshot(None) for name in listed}
+    site.remember_snapshots()
 
 
 @contextmanager
@@ -136,14 +137,14 @@ def check_quarantines(site: Site) -> None:
             site.mistaken.add(brick)  # One report is enough.
 
 
-def check_bricks(site: Site) -> None:
-    """REQUIRES: the volume is stopped."""
+def check_bricks(site: Site, disks: list[Disk], is_replicated: bool) -> None:
+    """REQUIRES: their volume is stopped."""
     bricks = []
-    for number, disk in enumerate(site.cluster.disks()):
-        run("mount", "--mkdir", disk.device, site.work / f"disks/{number}")
-        bricks.append(site.work / f"disks/{number}/brick")
+    for number, disk in enumerate(disks):
+        run("mount", "--mkdir", disk.device, site.work / f"disks/{disk.machine}-{number}")
+        bricks.append(site.work / f"disks/{disk.machine}-{number}/brick")
     try:
-        run(site.build.bin / "voldcheck", *(["--compare"] if site.cluster.is_replicated else []), *bricks)
+        run(site.build.bin / "voldcheck", *(["--compare"] if is_replicated else []), *bricks)
     except Failed as error:
         raise Failed(f"check 5: {error}") from error
 

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from harness import acls
 from harness.checks import Failed, expect
 from machines import MIB, Machine
 from model import LARGE_BYTES, Inode, expect_torn_write, is_below, parent_of, read_inode
@@ -188,6 +189,13 @@ class Work:
             else:
                 os.setxattr(self.at(path), "user.tag", b"%d" % value)
                 self.change(path, attributes=frozenset([("user.tag", b"%d" % value)]))
+
+    def set_acl(self) -> None:
+        if path := self.some([*self.tree.files(), *self.tree.directories()[1:]]):
+            users = ((self.chance.randrange(2000, 1 << 30), self.chance.randrange(8)),)
+            with self.call(f"setting the ACL of {path}"):
+                os.setxattr(self.at(path), acls.ACCESS, acls.encode(self.tree[path].mode, users))
+                self.change(path, acl_users=users)
 
     def overwrite(self) -> None:
         if path := self.some(self.tree.files()):
