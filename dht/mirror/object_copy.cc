@@ -45,9 +45,10 @@ Result<void> copy_attributes(const Transfer& transfer, const SnapshotObject& obj
   Volume& volume = transfer.options.volume;
   const auto xattrs = from_source(transfer.options.goal.xattrs(object, kAsRoot));
   if (!xattrs) return fail(xattrs.error());
-  if (!transfer.options.is_verification) return write_attributes(volume, object, *xattrs, live, is_stale);
-  return live_xattrs(volume, live.node).and_then([&](const SnapshotXattrs& has) {
-    return has == *xattrs && has_same_attributes(object, live.attr) ? Result<void>() : fail(kWouldChange);
+  const WantedXattrs wanted{*xattrs, /*is_from_other_host=*/true};
+  if (!transfer.options.is_verification) return write_attributes(volume, object, wanted, live, is_stale);
+  return has_xattrs(volume, wanted, live.node).and_then([&](bool has_them) {
+    return has_them && has_same_attributes(object, live.attr) ? Result<void>() : fail(kWouldChange);
   });
 }
 

@@ -1,41 +1,59 @@
 #include "dht/restore/attribute_writer.h"
 
+#include <algorithm>
+
+#include "brick/base/disk/xattr_names.h"
 #include "brick/wire/statx.h"
 #include "dht/restore/snapshot_pair.h"
 
 namespace voldfs::dht {
 namespace {
 
+// xfs lists each ACL a second time, under a name of its own. Removing that name would remove the ACL.
+bool is_ignored_xattr(std::string_view name, const WantedXattrs& wanted) {
+  return name.starts_with("trusted.SGI_ACL_") || (wanted.is_from_other_host && store::is_host_xattr(name));
+}
+
+struct XattrChanges {
+  std::vector<std::string> to_remove{}, to_set{};
+
+  bool is_empty() const { return to_remove.empty() && to_set.empty(); }
+};
+
+Result<XattrChanges> compare_xattrs(Volume& volume, const WantedXattrs& wanted, const NodePtr& node) {
+  const auto list = volume.listxattr(node, kAsRoot);
+  if (!list) return fail(list.error());
+  const std::vector<std::string_view> names = wire::split_texts(*list);
+  XattrChanges changes;
+  for (const std::string_view name : names)
+    if (!wanted.all.contains(name) && !is_ignored_xattr(name, wanted)) changes.to_remove.emplace_back(name);
+  for (const auto& [name, value] : wanted.all) {
+    if (is_ignored_xattr(name, wanted)) continue;
+    const auto has = std::ranges::count(names, name) != 0 ? volume.getxattr(node, name, kAsRoot) : fail(ENODATA);
+    if (!has && has.error().code != ENODATA) return fail(has.error());
+    if (has != value) changes.to_set.push_back(name);
+  }
+  return changes;
+}
+
 // Returns true if it has changed any attribute.
-Result<bool> write_xattrs(Volume& volume, const SnapshotXattrs& wanted, const NodePtr& node) {
-  const auto has = live_xattrs(volume, node);
-  if (!has) return fail(has.error());
-  for (const auto& [name, value] : *has) {
-    if (wanted.contains(name)) continue;
+Result<bool> write_xattrs(Volume& volume, const WantedXattrs& wanted, const NodePtr& node) {
+  const auto changes = compare_xattrs(volume, wanted, node);
+  if (!changes) return fail(changes.error());
+  for (const std::string& name : changes->to_remove)
     if (auto removed = volume.removexattr(node, name, kAsRoot); !removed) return fail(removed.error());
-  }
-  for (const auto& [name, value] : wanted) {
-    if (const auto found = has->find(name); found != has->end() && found->second == value) continue;
-    if (auto set = volume.setxattr(node, name, value, 0, kAsRoot); !set) return fail(set.error());
-  }
-  return *has != wanted;
+  for (const std::string& name : changes->to_set)
+    if (auto set = volume.setxattr(node, name, wanted.all.at(name), 0, kAsRoot); !set) return fail(set.error());
+  return !changes->is_empty();
 }
 
 }  // namespace
 
-Result<SnapshotXattrs> live_xattrs(Volume& volume, const NodePtr& node) {
-  const auto list = volume.listxattr(node, kAsRoot);
-  if (!list) return fail(list.error());
-  SnapshotXattrs all;
-  for (const std::string_view name : wire::split_texts(*list)) {
-    auto value = volume.getxattr(node, name, kAsRoot);
-    if (value) all.emplace(name, std::move(*value));
-    else if (value.error().code != ENODATA) return fail(value.error());
-  }
-  return all;
+Result<bool> has_xattrs(Volume& volume, const WantedXattrs& wanted, const NodePtr& node) {
+  return compare_xattrs(volume, wanted, node).map([](const XattrChanges& changes) { return changes.is_empty(); });
 }
 
-Result<void> write_attributes(Volume& volume, const SnapshotObject& object, const SnapshotXattrs& xattrs,
+Result<void> write_attributes(Volume& volume, const SnapshotObject& object, const WantedXattrs& xattrs,
                               const Entry& live, bool is_stale) {
   const auto set = [&](uint32_t valid) {
     return volume.setattr(live.node, nullptr, object.attr, valid, kAsRoot).map([](const Entry&) {});

@@ -163,7 +163,7 @@ class DataWriter {
 
 Result<void> restore_attributes(const RestoreJob& job, const SnapshotObject& object, const Entry& live, bool is_stale) {
   return job.pair.older.xattrs(object, kAsRoot).and_then([&](const SnapshotXattrs& xattrs) {
-    return write_attributes(job.volume, object, xattrs, live, is_stale);
+    return write_attributes(job.volume, object, {xattrs}, live, is_stale);
   });
 }
 
