@@ -155,6 +155,7 @@ def no_management(make: MakeSites) -> None:
     worker = freeze_amid_changes(sites, "data")
     kill(parent_of_process(worker))
     sites.round(name := f"s{sites.count}")
+    os.kill(worker, signal.SIGCONT)  # Only now can it notice that its brick has gone.
 
     worker = freeze_amid_changes(sites, "data")
     kill(*source.brick_pids())

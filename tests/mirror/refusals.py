@@ -39,7 +39,7 @@ def refusals(make: MakeSites) -> None:
 
     former = describe(copy.root)
     sites.create("force")
-    copy.expect_refusal(("mirror", "promote", "copy"), "first copy|snapshot")
+    copy.expect_refusal(("mirror", "promote", "copy"), "no complete copy", "delete")
     sites.round(first, lambda: copy.mirror("start"))
     expect_copy("the snapshot of the former files", copy.former_files(), former)
 
@@ -47,7 +47,9 @@ def refusals(make: MakeSites) -> None:
     source.ask("volume", "key", "vol", "revoke", "offsite")
     sites.write("later", KIB)
     name = sites.take()
-    copy.await_error("key")
+    # The revocation closes the connection, and only the next attempt to connect is told why.
+    copy.await_status("the mirror blames its key", lambda mirror: "key" in mirror["error"], within_s=30)
+    copy.await_error("key", "revoked")
     sites.expect_mirrored(first)
     expect("the source's mirrors", source.overview()["followers"], [])
     sites.key = source.add_key("second", "snapshots")

@@ -116,10 +116,11 @@ def lost_base(make: MakeSites) -> None:
     changer = Changer(sites.write("tree/file", KIB).parent, sites.chance, sites.work / "changes.txt")
     for round_number, site in enumerate((sites.source, sites.copy)):
         sites.copy.mirror("stop")
-        base = sites.copy.status()["snapshot"]
+        common = site.snapshots()
         write_unnoticed(image, (5 + round_number) * MIB, b"new")
         name = sites.take()
-        site.ask("snapshot", "delete", f"{site.volume}@{base}")
+        for each in common:
+            site.ask("snapshot", "delete", f"{site.volume}@{each}")
         sites.round(name, lambda: sites.copy.mirror("start")).expect_below(f"a base lost by {site.volume}", MIB)
         changer.populate()
         sites.round()
