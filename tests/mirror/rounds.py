@@ -27,7 +27,7 @@ def kill_in(sites: Sites, changer: Changer, phase: str, kills_bricks: bool = Fal
         name, worker = sites.freeze_round(phase, sites.chance.choice((0, sites.chance.randrange(FURTHER_SLICES_MAX))))
         if worker:
             print(f"  {name}: killing the {'bricks' if kills_bricks else 'worker'} in the phase {phase}", flush=True)
-            kill(*(sites.copy.brick_pids() if kills_bricks else [worker]))
+            kill(worker, *(sites.copy.brick_pids() if kills_bricks else ()))
             sites.copy.await_health()
         sites.round(name)
         if worker:
