@@ -125,7 +125,7 @@ class Round {
     if (!changes_) return fail(kNotAsBase);
 
     ProgressCounter steps{[](const ProgressCounter&) { return true; }};
-    auto trees = changes_of_volume(*changes_, steps);
+    auto trees = changes_of_volume(*changes_, steps, OtherLinks::kOneNameIfLinked);
     if (trees)
       return are_consistent(*trees) ? Result<std::optional<ChangedTrees>>(std::move(*trees)) : fail(kNotAsBase);
     if (trees.error().code != ENOMEM) return fail(kSourceFailed);

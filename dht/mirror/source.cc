@@ -130,7 +130,7 @@ Explained<void> Source::follow(std::span<const std::byte> data) const {
 std::string Source::describe_outage(SubvolumeId brick) const {
   const auto map = volume_->map();
   const BrickEntry* const entry = map->brick(brick);
-  return fmt::format("There is no reply from brick {} of {}. {}",
+  return fmt::format("There is no reply from brick {} of {}, or the key has been revoked. {}",
                      entry != nullptr ? sanitized(entry->node + ":" + entry->path) : std::to_string(brick), name_,
                      kLinkAdvice);
 }

@@ -148,7 +148,7 @@ class MirrorWorker {
       static_cast<void>(report({following_.base, following_.goal, left}));
     };
     const MirrorSites sites{volume_, source, connection_->link, *theirs, *state, store_edit, on_progress};
-    const auto done = choose_and_run(sites);
+    auto done = choose_and_run(sites);
     ::malloc_trim(0);
     return done;
   }
@@ -231,7 +231,7 @@ class MirrorWorker {
     constexpr int kCallsPerLook = 256;
     bool is_too_large = false;
     int calls = 0;
-    const auto done = roll_back_mirror(volume_, own, [&](const RestoreProgress&) {
+    auto done = roll_back_mirror(volume_, own, [&](const RestoreProgress&) {
       return ++calls % kCallsPerLook != 0 || !(is_too_large = has_too_much_memory());
     });
     const bool is_outage = !done && !WriteBarrier(volume_).sync();

@@ -41,6 +41,9 @@ struct ChangedTrees {
 enum class OtherLinks : uint8_t {
   kOneName,      // Find a real name. A restore needs one as the source of link(2).
   kPlaceholder,  // Use an invalid name in the root directory, which is enough for a diff.
+  // Leave a file that has only lost links out of the newer tree, as if it had been deleted. That is enough for a
+  // mirror, which only goes forward.
+  kOneNameIfLinked,
 };
 
 // Returns the trees for the whole volume. The bricks (the processes that store the volume) report which ids and names

@@ -26,7 +26,7 @@ std::vector<CounterpartCandidate> counterpart_candidates(const ChangedTrees& tre
   if (const auto outside = trees.outside.find(object.id()); outside != trees.outside.end())
     candidates.push_back({&outside->second, false});
   if (successor && successor->type == object.type && !trees.older.find(successor->id()) &&
-      !reaches_outside(successor->id()))
+      !trees.newer.has_other_names(successor->id()))
     candidates.push_back({successor, object.is_directory()});
   return candidates;
 }

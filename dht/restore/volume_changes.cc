@@ -172,6 +172,7 @@ class VolumeChanges {
     for (const TreeName& name : names)
       if (!name.dir.is_none() && wire::check_name(name.name)) by_directory[name.dir].push_back(name.name);
     std::vector<Id> dirs;
+    dirs.reserve(by_directory.size());
     for (const auto& [id, its_names] : by_directory) dirs.push_back(id);
     if (auto loaded = load_directories(dirs); !loaded) return loaded;
     return read_and_take(
@@ -196,6 +197,7 @@ class VolumeChanges {
   }
 
   bool lacks_name(const Id& id) const {
+    if (unlinked_.contains(id)) return false;
     const bool before = older_.tree.find(id) != nullptr, after = newer_.tree.find(id) != nullptr;
     return before == after ? !before : (before ? older_ : newer_).tree.has_other_names(id);
   }
@@ -228,7 +230,9 @@ class VolumeChanges {
     if (!found || found->entry.type != known->type) return OtherLink{};
     other.attr = found->entry.attr;
     const SnapshotObject before = lost != nullptr ? *known : other, after = lost != nullptr ? other : *known;
-    const auto needs_name = other_links_ == OtherLinks::kOneName ? true : pair_.differ(before, after, steps_);
+    const bool is_link_source =
+        other_links_ == OtherLinks::kOneName || (other_links_ == OtherLinks::kOneNameIfLinked && lost == nullptr);
+    const auto needs_name = is_link_source ? true : pair_.differ(before, after, steps_);
     if (!needs_name) return fail(needs_name.error());
     return *needs_name ? OtherLink{{found->entry.parent, found->name}} : OtherLink{{}, before, after};
   }
@@ -243,7 +247,9 @@ class VolumeChanges {
     std::vector<TreeName> hints;
     const auto take = [&](const Id& id, const OtherLink& link) {
       hints.push_back(link.hint);
-      if (link.before && link.after) {
+      if (link.before && other_links_ == OtherLinks::kOneNameIfLinked) {
+        unlinked_.insert(id);
+      } else if (link.before && link.after) {
         const TreeName placeholder{kRootId, "/" + id.hex()};
         older_.tree.add(placeholder, *link.before);
         newer_.tree.add(placeholder, *link.after);
@@ -296,6 +302,8 @@ class VolumeChanges {
   std::vector<Id> named_directories_;
   // The directories that have been examined.
   std::unordered_set<Id> examined_;
+  // The files that have only lost links, and stay out of the newer tree.
+  std::unordered_set<Id> unlinked_;
   std::vector<Id> unnamed_;
   // All ids that have ever been added to unnamed_.
   std::unordered_set<Id> ever_unnamed_;

@@ -1,7 +1,7 @@
 #include "dht/subvolume/ask_servers.h"
 
-#include <cstring>
 #include <optional>
+#include <system_error>
 
 #include "brick/base/config/ports.h"
 #include "brick/base/host.h"
@@ -25,7 +25,7 @@ Explained<VolumeMap> ask_server(const std::string& literal, const std::string& v
   for (int tries = 0; tries < kMapAskTries; ++tries) {
     const auto answer = client::ask(address, asking, wire::Op::kMapGet);
     if (!answer) {
-      why = answer.error().is_errno() ? std::strerror(answer.error().code) : "it refused the request";
+      why = answer.error().is_errno() ? std::generic_category().message(answer.error().code) : "it refused the request";
       is_silent = answer.error().code == ETIMEDOUT || answer.error().code == EHOSTUNREACH;
       if (answer.error().code != EACCES) return explain(why);
       why = "its bricks belong to other volumes, or use a different secret";

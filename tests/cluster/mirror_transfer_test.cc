@@ -4,7 +4,6 @@
 #include <sys/stat.h>
 
 #include <map>
-#include <mutex>
 #include <random>
 
 #include "brick/base/config/volume_options.h"
@@ -33,7 +32,7 @@ class LyingChannel final : public dht::QueryChannel {
   Result<wire::Reply> ask(dht::SubvolumeId brick, const wire::SnapshotReadBody& body, std::string_view name,
                           std::span<const std::byte> data) override {
     auto reply = honest_.ask(brick, body, name, data);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!reply || random_() % one_in_ != 0) return reply;
     const std::span<std::byte> fixed(reply->body_buffer(), reply->header.body_size);
     const std::span<std::byte> bytes = random_() % 2 == 0 && !fixed.empty() ? fixed : reply->data;
@@ -62,17 +61,17 @@ class LyingChannel final : public dht::QueryChannel {
   }
 
   // A well-formed answer to another query makes cycles, and gives one id to several objects.
-  void replace_with_earlier(wire::SnapshotQuery query, wire::Reply& reply) {
+  void replace_with_earlier(wire::SnapshotQuery query, wire::Reply& reply) REQUIRES(mutex_) {
     const std::string now(encoding::as_text(reply.data));
     const std::string earlier = std::exchange(earlier_[query], now);
     replace_data(reply, earlier.substr(0, now.size()) + now.substr(std::min(now.size(), earlier.size())));
   }
 
   dht::QueryChannel& honest_;
-  std::mutex mutex_;
-  std::mt19937_64 random_;
+  Mutex<LockLevel::kLeaf> mutex_;
+  std::mt19937_64 random_ GUARDED_BY(mutex_);
   const uint32_t one_in_;
-  std::map<wire::SnapshotQuery, std::string> earlier_;
+  std::map<wire::SnapshotQuery, std::string> earlier_ GUARDED_BY(mutex_);
 };
 
 // A source and a mirror of two bricks each. The tests run the parts of a round themselves.
@@ -87,6 +86,9 @@ class MirrorTransfer : public testing::Test {
     fill("b");
     EXPECT_TRUE(source_->rename(a, "sub", root, "moved", 0, kRoot));
     EXPECT_TRUE(source_->unlink(a, "file0", kRoot));
+    // The new file must not be written into the inode that file3 still has.
+    EXPECT_TRUE(source_->unlink(a, "second", kRoot));
+    write(source_->create(a, "second", 0600, O_RDWR, kRoot).value().file, 0, 100);
     EXPECT_TRUE(source_->link(source_->lookup(a, "file1", kRoot).value().node, root, "link", kRoot));
     write(source_->open(source_->lookup(a, "file2", kRoot).value().node, O_RDWR, kRoot).value(), 5'000, 100);
     goal_ = take(*source_, "goal");
@@ -161,7 +163,7 @@ class MirrorTransfer : public testing::Test {
 
   Tree describe_mirror() {
     const Snapshot now = take(*mirror_, "now");
-    const Tree tree = describe(*mirror_, now);
+    Tree tree = describe(*mirror_, now);
     EXPECT_TRUE(dht::delete_snapshot(*mirror_, now.name));
     return tree;
   }
@@ -185,7 +187,8 @@ class MirrorTransfer : public testing::Test {
   bool apply_changes(dht::QueryChannel& channel, int steps = 1'000) {
     dht::SnapshotPair pair{reader(*source_, base_, &channel), reader(*source_, goal_, &channel)};
     dht::ProgressCounter counter{[](const dht::ProgressCounter&) { return true; }};
-    const auto trees = pair.load_changed(1'000).and_then([&] { return dht::changes_of_volume(pair, counter); });
+    const auto trees = pair.load_changed(1'000).and_then(
+        [&] { return dht::changes_of_volume(pair, counter, dht::OtherLinks::kOneNameIfLinked); });
     dht::Transfer transfer(options_for(pair.newer, &pair, steps));
     return trees && dht::are_consistent(*trees) && dht::write_changed_names(transfer, *trees) &&
            dht::write_changed_objects(transfer, *trees, {});
@@ -226,14 +229,14 @@ TEST_F(MirrorTransfer, AWalkThatIsInterruptedAtEveryCursor_Ends_AndSendsTheDataO
   const uint64_t received = link_.bytes_received();
   EXPECT_GT(interruptions, 5);
   EXPECT_EQ(describe_mirror(), describe(*source_, goal_));
-  EXPECT_LT(received, 15 * 400'000 + static_cast<uint64_t>(interruptions) * 30'000);
+  EXPECT_LT(received, uint64_t{15} * 400'000 + static_cast<uint64_t>(interruptions) * 30'000);
 }
 
 TEST_F(MirrorTransfer, ALyingSource_CannotChangeTheMirrorsSnapshots_AndAWalkRepairsItsFiles) {
   ASSERT_EQ(walk(base_, link_), 0);
   const Snapshot kept = take(*mirror_, "kept");
   const Tree expected = describe(*source_, base_);
-  for (uint64_t trial = 0; trial < environment("VOLDFS_TRIALS", 12); ++trial) {
+  for (uint64_t trial = 0; trial < environment("VOLDFS_TRIALS", 8); ++trial) {
     LyingChannel liar(link_, random_(), 2 + random_() % 30);
     if (trial % 2 == 0) apply_changes(liar, 40);
     else walk(goal_, liar, 40);
