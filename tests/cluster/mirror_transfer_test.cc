@@ -102,10 +102,10 @@ class MirrorTransfer : public testing::Test {
     options.client = client;
     return dht::open_for_snapshots(cluster.map(), options).value();
   }
-  static Snapshot take(dht::Volume& volume, const std::string& name) {
+  static voldfs::Snapshot take(dht::Volume& volume, const std::string& name) {
     return dht::take_snapshot(volume, {.name = name, .has_timestamp = false}).value();
   }
-  static dht::SnapshotReader reader(dht::Volume& volume, const Snapshot& snapshot,
+  static dht::SnapshotReader reader(dht::Volume& volume, const voldfs::Snapshot& snapshot,
                                     dht::QueryChannel* channel = nullptr) {
     return {volume.components().topology, volume.components().rpc, SnapshotList(), snapshot, channel};
   }
@@ -154,7 +154,7 @@ class MirrorTransfer : public testing::Test {
       describe(snapshot, snapshot.follow(object, name, kRoot).value(), path + "/" + name.name, tree);
   }
 
-  static Tree describe(dht::Volume& volume, const Snapshot& snapshot) {
+  static Tree describe(dht::Volume& volume, const voldfs::Snapshot& snapshot) {
     const dht::SnapshotReader at = reader(volume, snapshot);
     Tree tree;
     describe(at, at.directory(kRootId, kRoot).value(), "", tree);
@@ -162,7 +162,7 @@ class MirrorTransfer : public testing::Test {
   }
 
   Tree describe_mirror() {
-    const Snapshot now = take(*mirror_, "now");
+    const voldfs::Snapshot now = take(*mirror_, "now");
     Tree tree = describe(*mirror_, now);
     EXPECT_TRUE(dht::delete_snapshot(*mirror_, now.name));
     return tree;
@@ -177,7 +177,7 @@ class MirrorTransfer : public testing::Test {
             }};
   }
 
-  int walk(const Snapshot& goal, dht::QueryChannel& channel, int steps = 1'000, const dht::Cursor& start = {}) {
+  int walk(const voldfs::Snapshot& goal, dht::QueryChannel& channel, int steps = 1'000, const dht::Cursor& start = {}) {
     const dht::SnapshotReader at = reader(*source_, goal, &channel);
     dht::Transfer transfer(options_for(at, nullptr, steps));
     const auto walked = dht::walk_tree(transfer, start, ".mirror-" + goal.name, nullptr);
@@ -211,7 +211,7 @@ class MirrorTransfer : public testing::Test {
   const std::unique_ptr<dht::Volume> source_ = connect(source_cluster_), mirror_ = connect(mirror_cluster_);
   dht::ParallelLoops loops_{32};
   dht::SourceLink link_{source_->components().rpc, loops_, 0};
-  Snapshot base_, goal_;
+  voldfs::Snapshot base_, goal_;
   dht::Cursor cursor_;
   int steps_left_ = 0;
 };
@@ -234,7 +234,7 @@ TEST_F(MirrorTransfer, AWalkThatIsInterruptedAtEveryCursor_Ends_AndSendsTheDataO
 
 TEST_F(MirrorTransfer, ALyingSource_CannotChangeTheMirrorsSnapshots_AndAWalkRepairsItsFiles) {
   ASSERT_EQ(walk(base_, link_), 0);
-  const Snapshot kept = take(*mirror_, "kept");
+  const voldfs::Snapshot kept = take(*mirror_, "kept");
   const Tree expected = describe(*source_, base_);
   for (uint64_t trial = 0; trial < environment("VOLDFS_TRIALS", 8); ++trial) {
     LyingChannel liar(link_, random_(), 2 + random_() % 30);
