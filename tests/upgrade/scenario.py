@@ -11,7 +11,7 @@ from harness.builds import Build
 from harness.checks import eventually, expect
 from harness.cluster import DONE, VOLUME, Cluster, Node, terminate
 from harness.mounts import Mount
-from upgrade import (access, coherence, growth, interfaces, logs, nested_quotas, outdated, quotas, rebalance,
+from upgrade import (access, coherence, growth, interfaces, logs, mirrors, nested_quotas, outdated, quotas, rebalance,
                      replication, snapshots, tree)
 from upgrade.history import History
 from upgrade.workload import Workload
@@ -132,6 +132,9 @@ class Scenario:
             self.set_option_through_each_node(f"new voldmgmt on {node.name}")
             expect("the brick's process", node.brick_pid(), brick)
             node.expect_brick_of(self.old)
+        if node is self.cluster.nodes[-1] and self.old.version < mirrors.SINCE:
+            with self.step("a named key and a mirror are refused while a brick is old"):
+                mirrors.expect_refusals(self.cluster, self.work)
         self.before_brick_update(node)
         with self.step(f"{node.name}: the brick is updated; every node sets an option"):
             terminate(brick)
