@@ -54,7 +54,8 @@ class NamedKeys : public AccessFixture {
                      ->ask_within(request, kSoonMs);
     wire::Request bye(Op::kBye);
     bye.header().session = session;
-    EXPECT_TRUE(control->ask_within(bye, kSoonMs));
+    // The brick's announcement of the new map can arrive in place of the reply.
+    static_cast<void>(control->ask_within(bye, kSoonMs));
     return reply;
   }
 
