@@ -46,6 +46,7 @@ class NamedKeys : public AccessFixture {
   // Sends one request in a session of its own.
   Result<wire::Reply> send(const NamedKey& key, wire::Request request, bool unix_socket = false) const {
     const auto options = with(key);
+    const size_t sessions_before = brick_.server->sessions();
     const auto control = client::Connection::open(brick_.address(unix_socket), options, Kind::kControl, 0).value();
     const uint64_t session = request.header().session = control->welcome().session;
     request.header().sequence = 1;
@@ -54,8 +55,9 @@ class NamedKeys : public AccessFixture {
                      ->ask_within(request, kSoonMs);
     wire::Request bye(Op::kBye);
     bye.header().session = session;
-    // The brick's announcement of the new map can arrive in place of the reply.
+    // A notification can arrive in place of the reply, so the test checks that the session ends.
     static_cast<void>(control->ask_within(bye, kSoonMs));
+    EXPECT_TRUE(eventually([&] { return brick_.server->sessions() <= sessions_before; }));
     return reply;
   }
 
