@@ -20,6 +20,7 @@
 #include "brick/wire/mirror.h"
 #include "dht/mirror/mirror_state.h"
 #include "dht/mirror/worker.h"
+#include "dht/restore/snapshot_pair.h"
 
 namespace voldfs::dht {
 namespace {
