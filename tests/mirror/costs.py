@@ -45,11 +45,12 @@ def prepare_ten_changes(sites: Sites, name: str) -> None:
         sites.write(f"work/{name}/old/{number}", 5000)
     sites.write(f"work/{name}/image", 2 * MIB)
     os.link(sites.source.root / f"work/{name}/old/0", sites.source.root / f"work/{name}/link")
+    sites.write(f"work/{name}/far/away/file", 5000)
 
 
 def make_ten_changes(sites: Sites, name: str) -> None:
-    """Among them are a removed link and a write to a file whose directory does not change. For both, the source has no
-    record of the file's other names."""
+    """Among them are a new link, a removed link and a write to a file whose directory does not change. The file's
+    other names are then not among the changed names."""
     top = sites.source.root / "work" / name
     (top / "link").unlink()
     write_at(top / "image", MIB, b"changed")
@@ -60,7 +61,7 @@ def make_ten_changes(sites: Sites, name: str) -> None:
     os.truncate(top / "old/5", 10)
     sites.write(f"work/{name}/new", 5000)
     (top / "directory").mkdir()
-    os.symlink("new", top / "pointer")
+    os.link(top / "far/away/file", top / "second")
 
 
 def ten_changes(sites: Sites, files: int) -> None:

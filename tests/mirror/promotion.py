@@ -2,6 +2,7 @@
 
 import os
 import signal
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -9,7 +10,7 @@ from pathlib import Path
 from harness.checks import eventually, expect
 from harness.mirrors import parent_of_process, workers_among
 from mirror.changes import Changer, write_at, write_unnoticed
-from mirror.sites import KIB, MIB, MakeSites, Shape, Site, Sites, kill
+from mirror.sites import KIB, MIB, MakeSites, Shape, Site, Sites, kill, run_slice
 from mirror.trees import describe, expect_copy
 from quota.quota_site import error_of
 
@@ -89,6 +90,52 @@ def way_back(make: MakeSites) -> None:
     sites.start("force").expect_below("the first round in the old direction", 200 * KIB)
 
 
+def unfinished_promotion(make: MakeSites) -> None:
+    """A promotion is killed after it has undone a part of a round. That round must not go on where it was."""
+    sites = make()
+    copy = sites.copy
+    sites.write("file", KIB)
+    sites.start()
+    batch = copy.bricks[0] / f"batch{sites.count}"
+    for number in range(300):
+        (sites.source.root / batch.name / f"directory{number}").mkdir(parents=True)
+    worker = freeze_amid_changes(sites, "data")
+    copy.mirror("stop")
+    eventually(lambda: expect("whether the worker is left", worker in copy.processes(), False))
+
+    def directories() -> int:
+        return sum(name.startswith("directory") for name in os.listdir(batch)) if batch.exists() else 0
+
+    with subprocess.Popen([*copy.node.voldctl(), "mirror", "promote", "copy"]) as promotion:
+        while directories() == 300 and promotion.poll() is None:
+            run_slice(promotion.pid)
+        promotion.kill()
+    expect("whether the promotion was caught while it removed directories", 0 < directories() < 300, True)
+    expect("the state", copy.status()["state"], "stopped")
+    expect_read_only(copy.root)
+    sites.round("s2", lambda: copy.mirror("start"))
+    sites.expect_all_snapshots()
+
+
+def open_file(make: MakeSites) -> None:
+    """A program that still has a changed file open keeps the base from being restored. The way back walks instead."""
+    sites = make()
+    copy = sites.copy
+    sites.write("file", 4 * MIB)
+    sites.start()
+    copy.mirror("promote")
+    with open(copy.root / "file", "r+b", buffering=0) as file:
+        file.write(b"written after the promotion")
+        os.fsync(file.fileno())
+        former = describe(copy.root)
+        sites.write("new", KIB)
+        sites.start("force").expect_below("a round beside an open file", MIB)
+        expect("the result of a write through the old descriptor",
+               error_of(lambda: (file.write(b"too late"), os.fsync(file.fileno()))), "EROFS")
+    expect_copy("the snapshot of the promoted files", copy.former_files(), former)
+    sites.round()
+
+
 def frozen_worker(make: MakeSites) -> None:
     """A worker that wakes after the promotion changes nothing. Neither does one that wakes after `delete`."""
     sites = make(copy=Shape(replicas=3))
@@ -165,4 +212,4 @@ def no_management(make: MakeSites) -> None:
     (copy.root / "file").write_text("This was written after the promotion.")
 
 
-CHECKS = (way_back, frozen_worker, no_management)
+CHECKS = (way_back, unfinished_promotion, open_file, frozen_worker, no_management)

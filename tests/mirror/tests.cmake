@@ -7,6 +7,6 @@ function(voldfs_mirror_tests label timeout_s)
 endfunction()
 
 voldfs_mirror_tests(mount.managed.fault 600 rounds walks costs refusals way_back)
-voldfs_mirror_tests(mount.managed.fault.slow 1260 long_rounds long_walks lost_base lost_goal verify schedules resume seed
-                    frozen_worker no_management full_mirror many_files)
+voldfs_mirror_tests(mount.managed.fault.slow 1260 long_rounds long_walks lost_base lost_goal verify schedules resume
+                    seed unfinished_promotion open_file frozen_worker no_management full_mirror many_files)
 voldfs_mirror_tests(mount.managed.slow 3660 memory)
