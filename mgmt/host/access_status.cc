@@ -52,7 +52,7 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
 }
 
 void examine_keys(const dht::VolumeMap& map, const dht::BrickEntry& brick, const status::Brick& live, Json& findings) {
-  if (!live.online || *live.key_changes == map.keys.changes()) return;
+  if (!live.online || *live.keys_digest == (map.keys.was_ever_used() ? map.keys.digest() : "")) return;
   findings.push_back(finding(
       "warning", "maps",
       fmt::format(

@@ -19,9 +19,8 @@ Explained<void> check_room_for_key(const ClusterState& state, const dht::VolumeM
 }
 
 Json publish_keys(ClusterState& state, Volume changed, uint32_t number) {
-  Json result = {{"key_number", number}, {"key_changes", changed.map.keys.changes()}};
   publish(state, std::move(changed));
-  return result;
+  return {{"key_number", number}};
 }
 
 }  // namespace

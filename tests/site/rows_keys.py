@@ -1,5 +1,7 @@
 """The row that hands out a named key, uses it, and revokes it."""
 
+import hashlib
+import json
 import os
 import random
 
@@ -49,9 +51,9 @@ def use_key(site: Site, chance: random.Random) -> None:
     def is_enforced() -> None:
         bricks = site.cluster.ask("volume", "status", VOLUME)["bricks"].values()
         keys = site.cluster.ask("volume", "info", VOLUME)["volumes"][VOLUME]["map"]["keys"]
-        expect("the changes of keys that the bricks enforce",
-               {brick.get("key_changes") for brick in bricks if brick["online"]},
-               {2 * (keys["next"] - 1) - len(keys["valid"])})
+        text = json.dumps(keys, sort_keys=True, separators=(",", ":"))
+        expect("the keys that the bricks enforce", {brick.get("keys_digest") for brick in bricks if brick["online"]},
+               {hashlib.sha256(text.encode()).hexdigest()[:32]})
 
     eventually(is_enforced, poll_s=POLL_S)
     mount(1)

@@ -4,6 +4,7 @@
 #include <openssl/sha.h>
 
 #include <algorithm>
+#include <array>
 #include <nlohmann/json.hpp>
 
 #include "brick/base/check.h"
@@ -55,6 +56,13 @@ nlohmann::json KeyList::to_json() const {
   for (const NamedKey& key : valid)
     rows.push_back({{"number", key.number}, {"name", key.name}, {"salt", key.salt.hex()}, {"right", key.right.word}});
   return {{"next", next}, {"valid", std::move(rows)}};
+}
+
+std::string KeyList::digest() const {
+  const std::string text = to_json().dump();
+  std::array<uint8_t, SHA256_DIGEST_LENGTH> hash{};
+  ::SHA256(reinterpret_cast<const uint8_t*>(text.data()), text.size(), hash.data());
+  return Id::from_bytes(hash.data()).hex();
 }
 
 const NamedKey* KeyList::find(uint32_t number) const {

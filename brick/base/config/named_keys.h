@@ -43,8 +43,8 @@ struct KeyList {
   nlohmann::json to_json() const;
 
   bool was_ever_used() const { return next > 1; }
-  // Counts all additions and revocations so far.
-  uint64_t changes() const { return 2 * uint64_t{next - 1} - valid.size(); }
+  // Returns a hash of the list, by which a brick tells which keys it enforces.
+  std::string digest() const;
   // These return null if there is no such valid key.
   const NamedKey* find(uint32_t number) const;
   const NamedKey* find(std::string_view name) const;

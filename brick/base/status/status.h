@@ -235,15 +235,15 @@ struct Brick {
   Optional<Replica> replica{};
   Optional<MoverReport> mover{};
   Optional<std::vector<Job>> jobs{};
-  Optional<Snapshots> snapshots{};   // none: the volume has never had one
-  Optional<uint64_t> key_changes{};  // KeyList::changes() of the named keys that it enforces, if there are any.
+  Optional<Snapshots> snapshots{};      // none: the volume has never had one
+  Optional<std::string> keys_digest{};  // KeyList::digest() of the named keys that it enforces, if there are any.
   // The counters, which management passes on only if it is asked for them.
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
                 secret_id, version, write_protected, write_protection_error, pid, since, rotation_ends,
                 longest_request_ms, map_version, total_bytes, free_bytes, total_inodes, free_inodes, pinned_files,
-                file_system, unreadable, clients, troubled_mounts, replica, mover, jobs, snapshots, key_changes,
+                file_system, unreadable, clients, troubled_mounts, replica, mover, jobs, snapshots, keys_digest,
                 operations, uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);

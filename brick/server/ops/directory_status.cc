@@ -32,7 +32,7 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
   out.write_protected = protection.is_on;
   if (!protection.obstacle.empty()) out.write_protection_error = protection.obstacle;
   if (!policy->keyring.previous.empty()) out.rotation_ends = policy->keyring.previous_until_s;
-  if (policy->keys.was_ever_used() && policy->is_guarded()) out.key_changes = policy->keys.changes();
+  if (policy->keys.was_ever_used() && policy->is_guarded()) out.keys_digest = policy->keys.digest();
   for (const ReplicaEntry& entry : directory.replicas())
     if (is_same_replica(entry.id, identity.replica)) out.listen = endpoint_text(entry.host, entry.port);
   std::vector<status::Job>& jobs = out.jobs.held.emplace();

@@ -25,8 +25,10 @@ Json key_to_json(const NamedKey& key) {
 
 // Returns the status of the bricks.
 status::Bricks await_key_change(const Place& place, const std::string& name, Report& report) {
-  const uint64_t changes = report.json.at("result").at("key_changes");
-  const auto has_change = [changes](const Json&, const status::Brick& live) { return *live.key_changes >= changes; };
+  const auto has_change = [](const Json& volume, const status::Brick& live) {
+    const auto keys = KeyList::of_map(volume.at("map"));
+    return keys && keys->digest() == *live.keys_digest;
+  };
   return await_enforcement(place, name, has_change, report);
 }
 

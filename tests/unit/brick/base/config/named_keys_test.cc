@@ -34,7 +34,12 @@ TEST(KeyList, Merge_InEitherOrder_KeepsAdditionsAndRevocations) {
     merged.merge(second);
     EXPECT_EQ(wanted, merged);
   }
-  EXPECT_EQ(6U, wanted.changes());
+}
+
+// These lists arise when a restore from an old backup is followed by a revocation.
+TEST(KeyList, Digest_OfDifferentHistoriesOfEqualLength_Differs) {
+  EXPECT_NE((KeyList{2, {}}).digest(), (KeyList{3, {key_with_salt(1, 1), key_with_salt(2, 1)}}).digest());
+  EXPECT_NE((KeyList{2, {key_with_salt(1, 1)}}).digest(), (KeyList{2, {key_with_salt(1, 2)}}).digest());
 }
 
 TEST(KeyList, OfMap_Malformed_IsRefused) {
