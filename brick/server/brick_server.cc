@@ -565,12 +565,14 @@ void BrickServer::Impl::housekeep() {
     if (options.heed_options && !options.primary) options.heed_options(store->map_options());
   }
   payloads.trim();
+  state.snapshot_reader_payloads.trim();
   if (own_access) own_access->refresh_keyring();
 
   std::lock_guard lock(lanes_mutex);
   for (const auto& lane : lanes) {
     const uint64_t session = lane->session_id();
     if (session != 0 && (!sessions.find(session) || !lane->is_still_admitted())) lane->cut();
+    if (const uint32_t key = lane->key_number(); key != 0 && access.policy()->keys.is_revoked(key)) lane->cut();
   }
   lanes.remove_if([](const auto& lane) { return lane->finished(); });
   metrics.connections.store(lanes.size());

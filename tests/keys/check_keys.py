@@ -12,6 +12,7 @@ import os
 import re
 import sys
 import tempfile
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -157,13 +158,39 @@ def switch_to_key(site: Site, key: Path) -> Path:
     """A mount that uses the secret finds a key in its file, and then the secret is rotated. Returns the mount."""
     mount = site.mount(site.cluster.secret)
     await_writes(mount, 0)
+    held = os.open(mount / "held", os.O_CREAT | os.O_WRONLY)
+    fcntl.flock(held, fcntl.LOCK_EX)
+    sessions, is_over = {each["session"] for each in site.clients()}, threading.Event()
+
+    def write_on() -> int:
+        """Small writes are gathered, so some are always unsent."""
+        for count in itertools.count(1):
+            os.write(held, b"x")
+            if is_over.is_set():
+                break
+        return count
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write_on)
+        try:
+            rotate_to_key(site, key)
+            await_writes(mount, 0)
+        finally:
+            is_over.set()
+        os.fsync(held)
+        expect("the file that was written during the switch", (mount / "held").read_bytes() == b"x" * writer.result(),
+               True)
+    expect("the sessions after the switch", {each["session"] for each in site.clients()}, sessions)
+    os.close(held)
+    return mount
+
+
+def rotate_to_key(site: Site, key: Path) -> None:
     site.cluster.secret.write_text(key.read_text())
     site.first.ctl("volume", "rotate-secret", VOLUME, "--period=1h")
     eventually(lambda: expect("the mounts with the previous secret",
                               site.first.ask("volume", "rotate-secret", VOLUME, "status")["previous_secret_hosts"], []))
     site.first.ctl("volume", "rotate-secret", VOLUME, "finish")
-    await_writes(mount, 0)
-    return mount
 
 
 def full_key(site: Site) -> None:

@@ -151,6 +151,7 @@ class ControlLane {
   // A client without a transfer does not notice that its path loses large frames. It would count as served, and keep
   // the primary's role here.
   void exchange_path_news(const wire::RequestView& heartbeat, wire::ReplyBuilder& reply) {
+    if (session_->key_number() != 0 && wire::caches_nothing(session_->client())) return;  // It only reads snapshots.
     session_->set_loses_frames((heartbeat.header.flags & wire::kRequestFlagLosesFrames) != 0);
     session_->set_reaches_all((heartbeat.header.flags & wire::kRequestFlagReachesAll) != 0);
     if (session_->loses_frames()) server_.tests_paths_until_ms = boottime_ms() + kTestPathsMs;

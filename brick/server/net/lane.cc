@@ -85,7 +85,10 @@ void* Lane::thread_main(void* lane) {
 void Lane::serve() {
   const store::DiskScope scope(&server_.disk);
   if (!client_) authenticate();
-  if (client_ && welcome(*client_)) serve_admitted(*client_);
+  const bool is_counted = client_ && client_->info.is_snapshots_only;
+  const bool has_room = !is_counted || ++server_.snapshot_reader_connections <= kSnapshotReaderConnectionsMax;
+  if (client_ && welcome(*client_, has_room)) serve_admitted(*client_);
+  if (is_counted) --server_.snapshot_reader_connections;
   tls_.reset();
   payloads_.clear();
   if (session_) session_->connections.fetch_sub(1);
@@ -102,11 +105,12 @@ void Lane::authenticate() {
 }
 
 // Answers kAuth. False: the connection ends.
-bool Lane::welcome(const Authenticated& client) {
+bool Lane::welcome(const Authenticated& client, bool has_room) {
   wire::WelcomeBody body{};
   body.incarnation = server_.incarnation;
   body.ordinal = server_.store.identity().ordinal;
-  const auto joined = has_session(client.hello.kind) ? join_session(server_, peer_, client, body) : nullptr;
+  Result<std::shared_ptr<Session>> joined = fail(EUSERS);
+  if (has_room) joined = has_session(client.hello.kind) ? join_session(server_, peer_, client, body) : nullptr;
   const std::shared_ptr<Session> session = joined.value_or(nullptr);
   wire::ReplyBuilder reply;
   if (joined) {
@@ -133,6 +137,7 @@ bool Lane::welcome(const Authenticated& client) {
 
 void Lane::serve_admitted(Authenticated& client) {
   info_ = client.info;
+  key_number_.store(info_.key_number);
   tls_ = std::move(client.tls);
   if (session_) {
     session_->connections.fetch_add(1);
@@ -303,7 +308,8 @@ bool Lane::borrow_payloads(const Operation* operation) {
     data_room_ = small_data_;
     return true;
   }
-  payloads_ = server_.payloads.borrow(size_t{takes} + size_t{gives});
+  PayloadPool& pool = info_.is_snapshots_only ? server_.snapshot_reader_payloads : server_.payloads;
+  payloads_ = pool.borrow(size_t{takes} + size_t{gives});
   if (takes) data_ = payloads_.front().bytes().first(header_.data_size);
   if (gives) data_room_ = payloads_.back().bytes();
   return true;

@@ -45,6 +45,7 @@ class Lane {
     cut();
   }
   uint64_t session_id() const { return session_id_.load(std::memory_order_acquire); }  // 0: none
+  uint32_t key_number() const { return key_number_.load(); }  // The named key that the peer has proved, or 0.
   // Whether the brick's access policy lets the connection go on. REQUIRES: the lane's thread, or session_id() != 0
   bool is_still_admitted();
   // Whether it is one for requests, and none has come since then (monotonic_us()) nor is under way.
@@ -57,7 +58,7 @@ class Lane {
   static void* thread_main(void* lane);
   void serve();
   void authenticate();
-  bool welcome(const Authenticated& client);
+  bool welcome(const Authenticated& client, bool has_room);
   void serve_admitted(Authenticated& client);
   void serve_requests(Stream& stream);
 
@@ -84,6 +85,7 @@ class Lane {
   bool started_ = false;
   std::atomic<bool> finished_{false}, let_in_{false}, sent_away_{false};
   std::atomic<uint64_t> session_id_{0};
+  std::atomic<uint32_t> key_number_{0};
   std::atomic<int64_t> silent_since_us_{INT64_MAX};  // INT64_MAX: it is not
 
   ConnectionInfo info_;                           // constant after the handshake

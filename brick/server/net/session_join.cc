@@ -17,6 +17,12 @@ bool has_too_many_sessions(const Sessions& sessions, const ConnectionInfo& conne
   return static_cast<size_t>(count) >= kSessionsOfSnapshotsKeyMax;
 }
 
+// A mount that is given a full key in place of the secret must keep its locks and its gathered writes.
+bool is_switch_to_key(const Session& session, const ConnectionInfo& connection) {
+  return session.key_number() == 0 && !session.is_internal() && connection.key_number != 0 &&
+         !connection.is_snapshots_only;
+}
+
 }  // namespace
 
 Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& peer, const Authenticated& client,
@@ -26,6 +32,7 @@ Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& p
   std::shared_ptr<Session> session;
   if (hello.session != 0) {
     session = server.sessions.find(hello.session, hello.client);
+    if (session && is_switch_to_key(*session, client.info)) session->file().set_key_number(client.info.key_number);
     // The ids of the session and the client cross the network in the clear, so they prove nothing.
     if (session && session->key_number() != client.info.key_number) session.reset();
     // A request connection joins what the control connection has made; alone it could not know what it lost.

@@ -99,6 +99,11 @@ Result<void> answer_snapshot_query(Call& call, const SnapshotView& view, wire::S
   if (names_object && (body.object.id.is_none() || store::is_kept_id(body.object.id))) return fail(EINVAL);
   if (auto valid = names_object && !body.dir.is_none() ? wire::check_name(subject.name) : Result<void>(); !valid)
     return valid;
+  // A brick that was added after the snapshot has no records for it, and would answer with its live files.
+  const auto layers = past.layers.current();
+  const Snapshot* const snapshot = layers->list.find(body.snapshot);
+  if ((names_object || body.query == kLookup) && snapshot && snapshot->last_ordinal < call.store.identity().ordinal)
+    return fail(ENOENT);
   switch (body.query) {
     case kStat: return reply_with_state(call, view, subject, body.until);
     case kLookup: return reply_with_entries(call, view, body.dir);
@@ -138,7 +143,10 @@ Result<void> answer_query(Call& call, const wire::SnapshotReadBody& body) {
   auto done = view_of(body.snapshot).check();
   if (done && body.until != 0) done = view_of(body.until).check();
   if (done) done = answered == fail(EBADMSG) ? fail(EIO) : answered;
-  if (!done) call.reply.data.clear();
+  if (done) return {};
+  // Without a snapshot, the answer describes the live volume.
+  call.reply.header.body_size = 0;
+  call.reply.name.clear(), call.reply.name2.clear(), call.reply.data.clear();
   return done;
 }
 

@@ -42,6 +42,9 @@ inline constexpr uint32_t kPayloadWaitMs = 100;
 inline constexpr size_t kSessionsMax = 1024;  // beyond: EUSERS at the handshake
 // Of one key that may only read snapshots, so that its holder cannot shut mounts out. Beyond: EUSERS.
 inline constexpr size_t kSessionsOfSnapshotsKeyMax = 64;
+// All such keys together get these connections, and payload buffers of their own.
+inline constexpr uint32_t kSnapshotReaderConnectionsMax = 1024;
+inline constexpr size_t kSnapshotReaderBuffersMax = 128;
 inline constexpr uint32_t kLeaseMsDefault = 20'000;
 inline constexpr int64_t kTestPathsMs = 3'000;   // after a client's report of lost frames, the others are told to test
 inline constexpr int64_t kHousekeepingMs = 200;  // between two looks at leases and grace

@@ -14,6 +14,7 @@
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/metrics.h"
 #include "brick/server/state/mount_reports.h"
+#include "brick/server/state/limits.h"
 #include "brick/server/state/payload_pool.h"
 #include "brick/server/state/range_locks.h"
 #include "brick/server/state/read_grants.h"
@@ -56,6 +57,10 @@ struct ServerState {
   store::past::Past& past;          // the disk's
   std::string listens_on{};         // HOST:PORT; written before the first connection
   std::atomic<bool> killed{false};  // a test's kill -9: nothing is written or answered any more
+
+  // What the holders of keys for snapshots use. They are not trusted, so they must not be able to starve the mounts.
+  PayloadPool snapshot_reader_payloads{kPayloadBuffers, kSnapshotReaderBuffersMax};
+  std::atomic<uint32_t> snapshot_reader_connections{0};
 
   // As ReplicaSet's.
   bool await_commit() const { return set == nullptr || set->await_commit(); }

@@ -31,8 +31,8 @@ class Session {
 
   uint64_t id() const { return id_; }
   const Id& client() const { return client_; }
-  // The named key that has started the session, and that alone can join it. 0: no named key.
-  uint32_t key_number() const { return static_cast<uint32_t>(file_->header().key_number); }
+  // The named key that the session belongs to, and that alone can join it. 0: no named key.
+  uint32_t key_number() const { return file_->key_number(); }
   // Whether the client is one of the volume's own programs. A client says so itself, which a key's holder may not.
   bool is_internal() const { return wire::caches_nothing(client_) && key_number() == 0; }
   uint32_t slots() const { return slot_count_; }

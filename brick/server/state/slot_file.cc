@@ -114,6 +114,11 @@ void SlotFile::note_locks() {
   });
 }
 
+void SlotFile::set_key_number(uint32_t number) {
+  uint64_t& saved = header_->key_number;
+  if (!frozen()) writer_.store(&saved, sizeof saved, [&] { std::atomic_ref(saved).store(number); });
+}
+
 void SlotFile::set_write_grants(bool may_reclaim) {
   const std::atomic_ref saved(header_->write_grants);
   if (frozen() || saved.load() == uint64_t{may_reclaim}) return;

@@ -70,6 +70,8 @@ class SlotFile {
   void note_locks();  // the session may have some from now on
   void set_write_grants(bool may_reclaim);
   void note_restore();
+  uint32_t key_number() const { return static_cast<uint32_t>(std::atomic_ref(header_->key_number).load()); }
+  void set_key_number(uint32_t number);
   uint32_t slots() const { return header_->slots; }
 
   SlotState state(uint32_t slot) const;

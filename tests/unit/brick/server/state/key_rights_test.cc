@@ -1,10 +1,16 @@
 #include <gtest/gtest.h>
 
+#include <ctime>
 #include <set>
 
 #include "brick/base/config/named_keys.h"
+#include "brick/base/config/snapshot_list.h"
+#include "brick/base/descriptors.h"
+#include "brick/base/encoding.h"
 #include "brick/server/state/limits.h"
+#include "brick/wire/echo.h"
 #include "brick/wire/frame.h"
+#include "brick/wire/mirror.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/snapshot.h"
 #include "tests/lib/servers_key.h"
@@ -122,6 +128,72 @@ TEST_F(NamedKeys, SnapshotsKey_ListedOperations_OnlyInTheirHarmlessForms) {
   }
 }
 
+TEST_F(NamedKeys, SnapshotsKey_ManyReports_AreStoredOnceASecond_AndOnlyByTheRootsHome) {
+  set_option(kSnapshotsOption, "on");
+  std::vector<std::byte> report;
+  encoding::put(report, wire::FollowReport{});
+  const wire::Request follow(Op::kSnapshotControl, wire::SnapshotControlBody{wire::SnapshotStep::kFollow}, {}, {},
+                             report);
+  const int64_t first_s = std::time(nullptr);
+  int64_t stored = 0, refused = 0;
+  ASSERT_TRUE(eventually([&] {
+    const int error = error_of(send(reader_, follow));
+    EXPECT_TRUE(error == 0 || error == EBUSY) << error;
+    ++(error == 0 ? stored : refused);
+    return stored >= 2 && refused >= 2;
+  }));
+  EXPECT_LE(stored, std::time(nullptr) - first_s + 1);
+
+  auto map = nlohmann::json::parse(map_with(keys_));
+  auto other = map["bricks"][0];
+  other.update({{"id", Id::random().hex()}, {"ordinal", 2}});
+  map["bricks"].push_back(other);
+  map["root_home"] = 2;
+  ASSERT_EQ(0, put_as_root(map.dump()));
+  EXPECT_EQ(EAGAIN, error_of(send(reader_, follow)));
+}
+
+TEST_F(NamedKeys, SnapshotsKey_SnapshotThatTheBrickLacks_ShowsNothingOfTheLiveVolume) {
+  set_option(kSnapshotsOption, "on");
+  const std::string list = SnapshotList{.next = 2, .snapshots = {{1, Id::random(), "before-this-brick"}}}.to_json();
+  const auto server = client::Connection::open(brick_.address(true), brick_.client_options(), Kind::kAsk, 0).value();
+  const wire::SnapshotControlBody merge{wire::SnapshotStep::kMerge};
+  ASSERT_TRUE(server->ask_within({Op::kSnapshotControl, merge, {}, {}, std::as_bytes(std::span(list))}, kSoonMs));
+  const auto reader = open(with(reader_), Kind::kAsk).value();
+  for (const auto& [snapshot, error] : {std::pair(1U, ENOENT), std::pair(99U, ESTALE)}) {
+    const wire::SnapshotReadBody stat{
+        .query = wire::SnapshotQuery::kStat, .snapshot = snapshot, .object = {kRootId, {}}};
+    wire::Reply reply;
+    ASSERT_TRUE(reader->send({Op::kSnapshotRead, stat}) && reader->receive(reply, {}));
+    EXPECT_EQ(error, static_cast<int>(reply.header.status));
+    EXPECT_EQ(0U, reply.header.body_size + reply.header.data_size);
+  }
+}
+
+TEST_F(NamedKeys, SnapshotsKey_ManyStalledRequests_DoNotStallMounts_AndEndWithTheKey) {
+  ASSERT_TRUE(make_room_for_descriptors());
+  const std::vector<std::byte> data(wire::kEchoBytes);
+  const wire::Request echo(Op::kEcho, std::span(data));
+  const auto waiting = open(with(reader_), Kind::kAsk).value();
+  const auto connect = [&] { return client::Connection::open(brick_.address(true), with(reader_), Kind::kAsk, 0); };
+  std::vector<std::unique_ptr<client::Connection>> stalled;
+  for (size_t i = 1; i < kSnapshotReaderConnectionsMax; ++i) {
+    stalled.push_back(connect().value());
+    send_bytes(stalled.back()->fd(), bytes_of(whole(echo)).substr(0, sizeof(wire::RequestHeader)));
+  }
+  EXPECT_EQ(EUSERS, error_of(connect()));
+  constexpr uint32_t kStalledMs = 3 * kPayloadWaitMs;
+  ASSERT_TRUE(eventually([&] { return !waiting->ask_within(echo, kStalledMs); }));
+  EXPECT_TRUE(send(full_, echo));
+
+  ASSERT_EQ(0, put_as_root(map_with({3, {full_}})));
+  for (const auto& connection : stalled) {
+    wire::Reply reply;
+    connection->set_timeouts(kSoonMs);
+    ASSERT_EQ(ECONNRESET, error_of(connection->receive(reply, {})));
+  }
+}
+
 TEST_F(NamedKeys, SnapshotsKey_ManySessions_BlockNeitherMountsNorARestart) {
   for (size_t i = 0; i < kSessionsOfSnapshotsKeyMax; ++i) ASSERT_EQ(0, try_open(with(reader_)));
   EXPECT_EQ(EUSERS, try_open(with(reader_)));
@@ -143,6 +215,20 @@ TEST_F(NamedKeys, Session_AlsoAfterARestart_BelongsToItsKey) {
     }
     EXPECT_EQ(session, open(owner, Kind::kRequests, session).value()->welcome().session);
   }
+}
+
+TEST_F(NamedKeys, Session_OfTheSecret_PassesOnlyToAFullKey) {
+  const auto owner = brick_.client_options();
+  const uint64_t session = open(owner, Kind::kControl).value()->welcome().session;
+  const auto join = [&](client::ClientOptions options) {
+    options.client = owner.client;
+    return error_of(open(options, Kind::kRequests, session));
+  };
+  EXPECT_EQ(wire::kSessionGone, join(with(reader_)));
+  EXPECT_EQ(0, join(with(full_)));
+  brick_.kill(), brick_.start();
+  EXPECT_EQ(wire::kSessionGone, join(owner));
+  EXPECT_EQ(0, join(with(full_)));
 }
 
 TEST_F(NamedKeys, Key_WhateverTheOption_NeedsTls) {
