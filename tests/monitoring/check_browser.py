@@ -28,6 +28,25 @@ def healthy_cluster_has_plots_clients_and_events(cluster, page):
         page.screenshot("light")
 
 
+def mirror_is_shown_at_both_ends(cluster, page):
+    """One cluster is both sites here."""
+    for name in ("home", "copy"):
+        cluster.add_volume(name, (cluster.first, cluster.work / name))
+    key = cluster.work / "key"
+    key.write_text(cluster.first.ctl("volume", "key", "home", "add", "offsite", "snapshots"))
+    cluster.change("snapshot", "create", "first", "home", "no-timestamp")
+    cluster.change("mirror", "create", "copy", f"{cluster.first.address}:/home", f"--key={key}")
+    page.await_text("#mirrors", "copyStoppedfrom home")
+    cluster.change("mirror", "start", "copy")
+    page.await_text("#mirrors", "copyFollowingfrom homefirst")
+    page.await_text("#mirrors", "homeFollowingto offsitefirst")
+    page.screenshot("mirror")
+    for name in ("copy", "home"):
+        cluster.change("volume", "stop", name)
+        cluster.change("volume", "delete", name)
+    await_value("whether the section is hidden", lambda: page.find("#mirror-section").is_displayed(), False)
+
+
 def task_shows_its_progress(cluster, page):
     cluster.begin_removal()
     page.await_text("#tasks", "1 file and 4 KiB moved · waiting for commit")
@@ -131,6 +150,7 @@ def page_is_out_of_date_without_its_server(_cluster, page):
 
 main(Page,
      healthy_cluster_has_plots_clients_and_events,
+     mirror_is_shown_at_both_ends,
      task_shows_its_progress,
      theme_follows_the_system_and_the_button,
      shared_disk_counts_once,
