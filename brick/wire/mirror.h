@@ -51,6 +51,15 @@ struct BatchReply {
   uint64_t mount_requests = 0;  // A counter that grows while the brick serves mounts.
 };
 
+// The reply to SnapshotStep::kSyncFiles. It changes if an empty directory or a copy takes the brick's place.
+struct SyncFilesReply {
+  Id brick{};
+  uint64_t generation = 0;
+  // The inode number and birth time of `.voldfs`. They are 0 for a replica set, which heals a replica's loss.
+  uint64_t inode = 0, birth_ns = 0;
+};
+static_assert(sizeof(SyncFilesReply) == 40);
+
 // The data of SnapshotStep::kFollow. Up to kFollowErrorMax bytes of an error message follow.
 struct FollowReport {
   uint32_t base = 0, goal = 0;  // As in status::Follower.

@@ -131,7 +131,7 @@ enum class SnapshotStep : uint32_t {
   kFollow = 18,
   // data: a list with the next version of MirrorNote -> data: the brick's list. EAGAIN: that version exists.
   kSetMirror = 19,
-  kSyncFiles = 20,  // Makes everything on the brick durable, as syncfs(2) does.
+  kSyncFiles = 20,  // Makes everything on the brick durable, as syncfs(2) does. Reply: SyncFilesReply.
 };
 
 inline constexpr uint32_t kRemovedFilesMax = 128;

@@ -2,12 +2,14 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <ctime>
 
 #include "brick/base/status/mirror_note.h"
 #include "brick/base/text/user_text.h"
 #include "dht/mirror/live_tree.h"
 #include "dht/mirror/mirror_state.h"
+#include "dht/mirror/round.h"
 #include "dht/mirror/source.h"
 
 namespace voldfs::dht {
@@ -108,7 +110,11 @@ Explained<Mirror> create_mirror(Volume& volume, const SourceAddress& source, con
   const auto create = [&](MirrorState& state) -> Explained<void> {
     if (!state.brick_errors.empty()) return explain("All bricks must be online. " + state.brick_errors);
     if (!state.mirror.held || is_promoted(state)) {
-      state.mirror = Mirror{.id = Id::random(), .source = source_id, .created = std::time(nullptr)};
+      // After a promotion, the last common snapshot may be known to differ from the other site's.
+      state.mirror = Mirror{.id = Id::random(),
+                            .source = source_id,
+                            .created = std::time(nullptr),
+                            .needs_repair = state.mirror->needs_repair};
       set_state(*state.mirror.held, status::MirrorState::kStopped);
     }
     Mirror& mirror = *state.mirror.held;
@@ -185,8 +191,17 @@ Explained<Mirror> promote_mirror(Volume& volume, const std::function<bool(const 
     if (is_promoted(state)) return {};
     set_state(*state.mirror.held, status::MirrorState::kStopped);
     state.writer = self;
+    Mirror& mirror = *state.mirror.held;
+    // The worker returns to an older snapshot if the source has deleted the newer ones.
+    const Snapshot *const current = find_by_id(state.list, mirror.snapshot_id), *const last = last_complete(state);
+    if (!mirror.round.has_value() && current != nullptr && current != last)
+      mirror.round = status::MirrorRound{.snapshot = last->name, .goal = last->id, .started = std::time(nullptr)};
+    // The files have lost what their snapshot has lost.
+    mirror.needs_repair |= std::ranges::any_of(state.list.snapshots, [&](const Snapshot& each) {
+      return current == nullptr && each.id == mirror.snapshot_id;
+    });
     // If the promotion is not finished, the round must not continue on files that have been partly restored.
-    if (std::optional<status::MirrorRound>& round = state.mirror.held->round.held) {
+    if (std::optional<status::MirrorRound>& round = mirror.round.held) {
       round->phase = status::RoundPhase::kNames;
       round->cursor = {};
     }

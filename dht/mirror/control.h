@@ -54,7 +54,7 @@ Explained<status::Mirror> limit_mirror(Volume& volume, uint64_t bytes_per_second
 // Requests a new verification, unless one is running. The mirror must be started, and have completed its first copy.
 Explained<status::Mirror> verify_mirror(Volume& volume);
 
-// Stops the mirror, restores its last complete snapshot if a round was in progress, and makes the volume writable. It
+// Stops the mirror, restores its last complete snapshot unless the files equal it, and makes the volume writable. It
 // does not contact the source. `progress` is optional, and is used as in RestoreOptions.
 Explained<status::Mirror> promote_mirror(Volume& volume, const std::function<bool(const RestoreProgress&)>& progress);
 

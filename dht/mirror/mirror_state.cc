@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <array>
@@ -65,17 +66,41 @@ Explained<MirrorState> change_mirror_state(Volume& volume, const std::function<E
 
 Explained<void> WriteBarrier::sync() {
   const ControlCalls calls(volume_);
-  for (const Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kSyncFiles}))
+  const status::MirrorBricks before = bricks();
+  std::map<SubvolumeId, wire::SyncFilesReply> synced;
+  for (const Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kSyncFiles})) {
     if (!answer.status) return explain(calls.describe_error(answer));
+    synced[answer.ordinal] = answer.reply.body<wire::SyncFilesReply>().value_or(wire::SyncFilesReply{});
+  }
+  synced_ = std::move(synced);
+  if (!has_all(before))
+    return explain("A brick of the mirror has been removed or replaced, so the work has to be repeated.");
   if (!data_epoch_) data_epoch_ = volume_.grants().data_epoch();
   if (data_epoch_ == volume_.grants().data_epoch() && !volume_.components().topology.is_any_unclean()) return {};
   return explain("A brick of the mirror has restarted or lost power. Wait until it has checked its names.");
 }
 
+status::MirrorBricks WriteBarrier::bricks() const {
+  const SubvolumeId last = synced_.empty() ? 0 : synced_.rbegin()->first;
+  return {last, hash_up_to(last)};
+}
+
+Id WriteBarrier::hash_up_to(SubvolumeId last) const {
+  std::vector<wire::SyncFilesReply> replies;
+  for (const auto& [ordinal, reply] : synced_)
+    if (ordinal <= last) replies.push_back(reply);
+  if (replies.empty()) return {};
+  const XXH128_hash_t hash = XXH3_128bits(replies.data(), std::span(replies).size_bytes());
+  return Id::from_bytes(&hash);
+}
+
 Explained<void> roll_back_mirror(Volume& volume, const Snapshot& snapshot,
                                  const std::function<bool(const RestoreProgress&)>& progress) {
   const RestoreOptions options{
-      .undo_name = std::string(kUndoSnapshotName) + "-mirror", .keeps_undo = false, .progress = progress};
+      .undo_name = std::string(kUndoSnapshotName) + "-mirror",
+      .keeps_undo = false,
+      .progress = progress,
+      .space_advice = "Free some space there, delete older snapshots, or lower brick.min-free."};
   WriteBarrier barrier(volume);
   if (auto synced = barrier.sync(); !synced) return synced;
   // A restore that was killed early has left its snapshot behind.
@@ -83,12 +108,8 @@ Explained<void> roll_back_mirror(Volume& volume, const Snapshot& snapshot,
   if (!found) return explain(found.error());
   if (found->list.find(options.undo_name) != nullptr)
     if (auto deleted = delete_snapshot(volume, options.undo_name); !deleted) return deleted;
-  const auto restored = restore_snapshot(volume, snapshot, options);
-  if (!restored) {
-    const bool is_full = restored.error().find("Free some space") != std::string::npos;
-    return explain(fmt::format("The mirror cannot return to snapshot {}. {}{}", snapshot.name, restored.error(),
-                               is_full ? " On a mirror, delete older snapshots or lower brick.min-free." : ""));
-  }
+  if (const auto restored = restore_snapshot(volume, snapshot, options); !restored)
+    return explain(fmt::format("The mirror cannot return to snapshot {}. {}", snapshot.name, restored.error()));
   return barrier.sync();
 }
 

@@ -1,11 +1,13 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 
 #include "brick/base/config/keyring.h"
 #include "brick/base/status/mirror.h"
+#include "brick/wire/mirror.h"
 #include "dht/restore/restore.h"
 #include "dht/snapshot/control.h"
 
@@ -35,12 +37,19 @@ class WriteBarrier {
  public:
   explicit WriteBarrier(Volume& volume) : volume_(volume) {}
 
-  // Syncs all bricks. Call it once before the first change. It fails if a brick may have lost unsynced changes since
+  // Syncs all bricks. Call it once before the first change. It fails if a brick may have lost changes since
   // then, or is still checking its names after a power failure.
   Explained<void> sync();
 
+  // Describes the bricks of the last sync, and tells whether they include all of `earlier`, with their files.
+  status::MirrorBricks bricks() const;
+  bool has_all(const status::MirrorBricks& earlier) const { return hash_up_to(earlier.last) == earlier.hash; }
+
  private:
+  Id hash_up_to(SubvolumeId last) const;
+
   Volume& volume_;
+  std::map<SubvolumeId, wire::SyncFilesReply> synced_;
   std::optional<uint64_t> data_epoch_;
 };
 

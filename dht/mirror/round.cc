@@ -23,8 +23,9 @@ constexpr int64_t kCheckpointMs = 10'000;
 constexpr uint64_t kStepBytesMin = 1 << 20, kStepBytesMax = 64 << 20, kStepSeconds = 5;
 // The state has a fixed size, so a longer key is not stored, and the previous cursor stays.
 constexpr size_t kCursorKeyMax = 1'500;
-// The trees of a round take about 2 KB of memory for each changed id, and the set of ids alone 130 bytes.
-constexpr size_t kTreeIdsMax = 200'000, kChangedIdsMax = 2'000'000;
+// A round takes about 3 KB of memory for each name in its trees, where a changed id usually has two. The set of ids
+// alone takes 130 bytes for each.
+constexpr size_t kTreeIdsMax = 100'000, kTreeNamesMax = 250'000, kChangedIdsMax = 2'000'000;
 // This leaves room for a timestamp.
 constexpr size_t kRenamedSnapshotMax = 200;
 
@@ -48,8 +49,8 @@ SnapshotReader source_reader(const MirrorSites& sites, const Snapshot& snapshot)
 }
 
 // The source does not know the mirror's id, so none of its names can collide with this one.
-std::string link_table_name(const MirrorSites& sites, const Snapshot& goal) {
-  return fmt::format(".mirror-{}-{}", sites.state.mirror->id.hex(), goal.id.hex());
+std::string link_table_name(const MirrorSites& sites, const Snapshot& goal, int64_t started_s) {
+  return fmt::format(".mirror-{}-{}-{}", sites.state.mirror->id.hex(), goal.id.hex(), started_s);
 }
 
 std::string describe_failure(const MirrorSites& sites, const Snapshot& goal, const PathError& failure,
@@ -68,6 +69,11 @@ std::string describe_failure(const MirrorSites& sites, const Snapshot& goal, con
           "The mirror is full, and has no space or inode for {}. Snapshot {} needs up to {} MiB more, as far as is known "
           "yet. Enlarge the mirror's disks, add a brick, or delete old snapshots of the mirror.",
           path, goal.name, (bytes_left >> 20) + 1);
+    case EPERM:
+      return fmt::format(
+          "Cannot update {} in the mirror. If it or its directory is immutable or append-only, mount the mirror and "
+          "clear these attributes with `chattr -ia`.",
+          path);
     case ENOMEM:
       return fmt::format("The source has sent more names for {} than fit into memory. Run `voldctl doctor` there.",
                          path);
@@ -87,12 +93,26 @@ class Round {
 
   tl::expected<void, RoundError> run() {
     const auto as_outage = [](const std::string& message) { return RoundError{message}; };
-    if (auto begun = barrier_.sync().and_then([this] { return store(); }); !begun) return begun.map_error(as_outage);
+    if (auto begun = barrier_.sync().and_then([this] { return begin(); }); !begun) return begun.map_error(as_outage);
     if (auto written = write_tree(); !written) return tl::unexpected(give_up(written.error()));
-    return barrier_.sync().and_then([this] { return commit(); }).map_error(as_outage);
+    if (auto synced = barrier_.sync(); !synced) return synced.map_error(as_outage);
+    // If all bricks are online, the goal's files have probably left no space for a snapshot.
+    return commit().map_error([this](const std::string& message) {
+      return RoundError{message, !has_advanced() && barrier_.sync().has_value()};
+    });
   }
 
  private:
+  Explained<void> begin() {
+    // The files before the cursor may be lost. A round with a base needs no check, because the loss breaks its base.
+    if (base_ == nullptr && !barrier_.has_all(round_.bricks)) {
+      round_.cursor = {};
+      round_.started = std::max<int64_t>(std::time(nullptr), round_.started + 1);
+    }
+    round_.bricks = barrier_.bricks();
+    return store();
+  }
+
   bool has_advanced() const {
     return round_.cursor.key != before_.cursor.key || round_.cursor.offset != before_.cursor.offset;
   }
@@ -126,6 +146,9 @@ class Round {
 
     ProgressCounter steps{[](const ProgressCounter&) { return true; }};
     auto trees = changes_of_volume(*changes_, steps, OtherLinks::kOneNameIfLinked);
+    if (trees && round_.phase == RoundPhase::kNames &&
+        trees->older.top_down().size() + trees->newer.top_down().size() > kTreeNamesMax)
+      trees = fail(ENOMEM);
     if (trees)
       return are_consistent(*trees) ? Result<std::optional<ChangedTrees>>(std::move(*trees)) : fail(kNotAsBase);
     if (trees.error().code != ENOMEM) return fail(kSourceFailed);
@@ -140,8 +163,13 @@ class Round {
     Components& parts = sites_.volume.components();
     std::optional<SnapshotReader> own_base;
     if (own != nullptr) own_base.emplace(parts.topology, parts.rpc, sites_.state.list, *own);
-    return walk_tree(transfer, cursor_from(round_.cursor), link_table_name(sites_, goal_),
-                     own_base ? &*own_base : nullptr);
+    const std::string table_name = link_table_name(sites_, goal_, round_.started);
+    auto walked = walk_tree(transfer, cursor_from(round_.cursor), table_name, own_base ? &*own_base : nullptr);
+    // The file that has filled the mirror may be gone from the source, but lie beyond the place where the walk is
+    // stuck.
+    if (!walked && walked.error().error.code == ENOSPC && base_ == nullptr)
+      if (auto pruned = remove_extra_names(transfer.options, table_name); !pruned) return pruned;
+    return walked;
   }
 
   Result<void> enter(RoundPhase phase) {
@@ -154,6 +182,7 @@ class Round {
     if (!is_needed && boottime_ms() < stored_ms_ + kCheckpointMs) return {};
     auto done = barrier_.sync();
     if (cursor.key.size() <= kCursorKeyMax) round_.cursor = stored_form(cursor);
+    round_.bricks = barrier_.bricks();
     if (done) done = store();
     if (!done) checkpoint_error_ = done.error();
     else if (!is_needed) sites_.on_progress(round_.bytes_left);
@@ -279,7 +308,7 @@ Explained<void> run_verification(const MirrorSites& sites, status::MirrorVerific
   };
   transfer.emplace(
       Transfer::Options{sites.volume, reader, nullptr, true, step_bytes_of(*sites.state.mirror), checkpoint});
-  const auto walked = walk_tree(*transfer, start, link_table_name(sites, current), nullptr);
+  const auto walked = walk_tree(*transfer, start, link_table_name(sites, current, verification.started), nullptr);
   if (stopped) return *stopped;
   if (!walked) return explain("The verification has failed. " + describe_failure(sites, current, walked.error(), 0));
   verification.cursor = {};

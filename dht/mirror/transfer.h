@@ -55,6 +55,8 @@ class Transfer {
     // It is called for each new cursor, while further tasks run. If `is_needed` is true, it must make the work durable
     // and store the cursor, and otherwise it may. An error ends the transfer.
     std::function<Result<void>(const Cursor& cursor, bool is_needed)> checkpoint{};
+    // If true, a walk only removes the names that the goal does not have.
+    bool only_removes = false;
   };
 
   explicit Transfer(Options given) : options(std::move(given)) {}

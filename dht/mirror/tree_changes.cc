@@ -179,8 +179,14 @@ PathResult<void> write_changed_names(Transfer& transfer, const ChangedTrees& tre
     if (!own_ids.insert(entry.node->id()).second)
       return tl::unexpected(PathError{Error(kNotAsBase), trees.older.path_of(id)});
   translate_base(job, *live);
-  return write_older_names(job, [&](const SnapshotObject& object, const NodePtr& dir, const std::string& name) {
+  const auto create = [&](const SnapshotObject& object, const NodePtr& dir, const std::string& name) {
     return create_empty(transfer, object, dir, name).map([](const Entry& made) { return made.node; });
+  };
+  return write_older_names(job, create).map_error([](PathError failure) {
+    // These would recur in every round. A walk copes with unexpected names, and moves nothing across a quota's border.
+    const int code = failure.error.code;
+    if (code == ENOTEMPTY || code == EEXIST || code == EXDEV) failure.error = Error(kNotAsBase);
+    return failure;
   });
 }
 

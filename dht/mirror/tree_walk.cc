@@ -44,7 +44,7 @@ class DirectoryWalk final : public CopyTask {
 
   Result<void> run(CopyTasks& added) override {
     if (is_listed()) return close();
-    if (auto opened = live_ ? Result<void>() : open(); !opened) return opened;
+    if (auto opened = live_ ? Result<void>() : open(); !opened || is_done()) return opened;
     if (auto listed = next_ < page_.names.size() ? Result<void>() : list_next_page(); !listed) return listed;
     return add_tasks(added);
   }
@@ -72,6 +72,10 @@ class DirectoryWalk final : public CopyTask {
       live_ = live->node;
       return {};
     }
+    if (transfer_.options.only_removes) {
+      set_done();
+      return {};
+    }
     is_new_ = true;
     return transfer_.may_change()
         .and_then([&] { return live ? volume().unlink(subject_.parent, name, kAsRoot) : Result<void>(); })
@@ -82,7 +86,7 @@ class DirectoryWalk final : public CopyTask {
   // The root is closed by walk_tree(), after the table of links has left it.
   Result<void> close() {
     set_done();
-    if (!subject_.parent) return {};
+    if (!subject_.parent || transfer_.options.only_removes) return {};
     return volume().getattr(live_, nullptr, kAsRoot).and_then([&](const Entry& live) {
       return copy_attributes(transfer_, subject_.source, live, /*is_stale=*/false);
     });
@@ -161,6 +165,7 @@ class DirectoryWalk final : public CopyTask {
           std::make_unique<DirectoryWalk>(transfer_, links_, child, Subject{source, base, live_, exists, start}));
       return;
     }
+    if (transfer_.options.only_removes) return;
     if (base && base->id() != source.id()) base.reset();
     if (base && base->attr.nlink == 1 && source.attr.nlink == 1 &&
         !transfer_.options.changes->changed.contains(source.id()))
@@ -217,8 +222,16 @@ PathResult<void> walk_tree(Transfer& transfer, const Cursor& start, const std::s
   }
   WalkLinks links{{transfer.options.volume, table_name}, own_base};
   return transfer.run(std::make_unique<DirectoryWalk>(transfer, links, "/", std::move(subject))).and_then([&] {
-    return close_root(transfer, *root, table_name).map_error(at_root);
+    return transfer.options.only_removes ? PathResult<void>()
+                                         : close_root(transfer, *root, table_name).map_error(at_root);
   });
+}
+
+PathResult<void> remove_extra_names(Transfer::Options options, const std::string& table_name) {
+  options.only_removes = true;
+  options.checkpoint = [](const Cursor&, bool) { return Result<void>(); };
+  Transfer transfer(std::move(options));
+  return walk_tree(transfer, {}, table_name, nullptr);
 }
 
 }  // namespace voldfs::dht

@@ -15,4 +15,8 @@ namespace voldfs::dht {
 PathResult<void> walk_tree(Transfer& transfer, const Cursor& start, const std::string& table_name,
                            const SnapshotReader* own_base);
 
+// Removes the names that the goal does not have from the whole tree, except the LinkTable. It changes nothing else, and
+// stores no cursor, so a walk can be continued afterwards.
+PathResult<void> remove_extra_names(Transfer::Options options, const std::string& table_name);
+
 }  // namespace voldfs::dht

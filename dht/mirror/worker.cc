@@ -251,6 +251,10 @@ class MirrorWorker {
 
   Explained<bool> idle(const MirrorSites& sites, const Snapshot& base) {
     const bool is_current = base.id == sites.state.mirror->snapshot_id;
+    if (const auto& wanted = sites.state.mirror->verification;
+        !is_current && wanted.has_value() && wanted->finished == 0)
+      return explain("The source has deleted snapshot " + sites.state.mirror->snapshot +
+                     ", so the mirror cannot be compared with it. Take a new snapshot at the source.");
     const auto has_verified =
         report({base.number}).and_then([&] { return is_current ? verify_if_due(sites, base) : false; });
     if (has_verified != false) return has_verified.map([](bool) { return false; });

@@ -52,7 +52,8 @@ Explained<SnapshotPair> latest_changes(const RestoreJob& job) {
 
 // Checks that the restore fits on the bricks. If it fits only without the undo snapshot, this decides not to keep that
 // snapshot.
-Explained<void> check_space_and_choose_undo(RestoreJob& job, bool wants_undo) {
+Explained<void> check_space_and_choose_undo(RestoreJob& job, const RestoreOptions& options) {
+  const bool wants_undo = options.keeps_undo;
   auto space = wants_undo ? check_restore_space(job, nullptr) : SpaceCheckResult();
   if (!space) return explain(space.error());
   job.report.preview.keeps_undo = wants_undo && space->shortage.empty();
@@ -61,9 +62,8 @@ Explained<void> check_space_and_choose_undo(RestoreJob& job, bool wants_undo) {
     if (!space) return explain(space.error());
   }
   if (!space->shortage.empty()) {
-    return explain(fmt::format(
-        "{} Free some space there, or restore a smaller directory. Do not delete snapshot {}, which you are restoring.",
-        space->shortage, job.pair.older.snapshot().name));
+    return explain(fmt::format("{} {} Do not delete snapshot {}, which you are restoring.", space->shortage,
+                               options.space_advice, job.pair.older.snapshot().name));
   }
   job.files.trimmed = std::move(space->trimmed);
   return {};
@@ -89,7 +89,7 @@ Explained<void> plan_and_check(RestoreJob& job, const RestoredPath& path, const 
   if (job.match.is_equal()) return {};
   for (const auto check : {check_no_writers, check_not_protected, check_restore_quotas})
     if (auto passed = check(job); !passed) return passed;
-  if (auto fits = check_space_and_choose_undo(job, options.keeps_undo); !fits) return fits;
+  if (auto fits = check_space_and_choose_undo(job, options); !fits) return fits;
   if (options.agreed && !is_covered_by(job.report.preview, *options.agreed))
     return explain(
         "The files have changed since the restore was previewed. Stop the programs that write to them, and try again.");

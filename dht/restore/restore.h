@@ -66,6 +66,8 @@ struct RestoreOptions {
   std::optional<RestorePreview> agreed{};
   // An optional callback that is called often, on the caller's thread. It returns false to interrupt the restore.
   std::function<bool(const RestoreProgress&)> progress{};
+  // What the error tells the user to do if a brick lacks space.
+  std::string space_advice = "Free some space there, or restore a smaller directory.";
 };
 
 // Quota limits that a directory had in the snapshot and must get again. A hard limit of 0 needs no action.

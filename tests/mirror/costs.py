@@ -16,6 +16,7 @@ WRITERS = 4
 LONG_WAIT_S = 3000  # for a round with very many files
 REQUESTS_SLACK = 1.25  # The ten files lie on other bricks each time, which changes the batches.
 WORKER_BYTES_MAX = 1 << 30
+RENAMES = 98_000  # With more, a round walks the tree.
 
 
 def in_each_directory(top: Path, files: int, act) -> None:
@@ -118,7 +119,7 @@ def memory(make: MakeSites) -> None:
     sites.write("work/file", KIB)
     sites.start()
     worker, bulk = sites.copy.worker(), sites.source.root / "bulk"
-    for count, act in ((files, os.mknod), (files * 19 // 100, lambda path: path.rename(f"{path}-renamed"))):
+    for count, act in ((files, os.mknod), (min(files, RENAMES), lambda path: path.rename(f"{path}-renamed"))):
         in_each_directory(bulk, count, act)
         long_round(sites)
         expect("the worker, which must not have been replaced", sites.copy.worker(), worker)

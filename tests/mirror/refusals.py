@@ -2,7 +2,7 @@
 
 import os
 
-from harness.checks import eventually, expect
+from harness.checks import eventually, expect, run
 from mirror.promotion import expect_promoted
 from mirror.sites import KIB, MIB, MakeSites, Shape, Site, Sites
 from mirror.trees import describe, expect_copy
@@ -106,4 +106,50 @@ def full_mirror(make: MakeSites) -> None:
     sites.expect_all_snapshots()
 
 
-CHECKS = (refusals, full_mirror)
+def full_first_copy(make: MakeSites, size: int = 200 * MIB) -> None:
+    """Removing the oversized file at the source helps, even if the next walk is stuck before it gets to that file."""
+    sites = make(copy=Shape(gib=1))
+    copy = sites.copy
+    large = sites.write("z/y/x/w/large", size)
+    sites.take()
+    sites.create()
+    leave_space(copy, 80 * MIB)
+    copy.mirror("start")
+    copy.await_error("full|space")
+    large.unlink()
+    sites.write("a", 16 * MIB)
+    sites.round()
+
+
+def full_at_snapshot(make: MakeSites) -> None:
+    """This file just fits, because root may use the file system's reserve. The snapshot does not."""
+    full_first_copy(make, 96 * MIB)
+
+
+def protected_file(make: MakeSites) -> None:
+    """The volume has an append-only file from the time before it became a mirror."""
+    sites = make()
+    copy = sites.copy
+    sites.write("log", KIB)
+    (copy.root / "log").write_text("former")
+    run("chattr", "+a", copy.root / "log")
+    name = sites.take()
+    sites.create("force")
+    copy.mirror("start")
+    copy.await_error("/log", "chattr -ia")
+    sites.round(name, lambda: run("chattr", "-ia", copy.root / "log"))
+
+
+def ended_schedule(make: MakeSites) -> None:
+    """`create` must not let snapshots expire that the administrator wants to keep."""
+    sites = make()
+    sites.write("file", KIB)
+    sites.start()
+    options = sites.copy.node.volumes()["copy"]["map"]["options"]
+    sites.create(keep=None)
+    sites.copy.mirror("promote")
+    sites.create("force", keep=None)
+    expect("the options", sites.copy.node.volumes()["copy"]["map"]["options"], options)
+
+
+CHECKS = (refusals, full_mirror, full_first_copy, full_at_snapshot, protected_file, ended_schedule)

@@ -140,6 +140,49 @@ def lost_goal(make: MakeSites) -> None:
     sites.expect_all_snapshots()
 
 
+def lost_brick(make: MakeSites) -> None:
+    """A brick of the mirror loses its files during the first copy, which must not go on at its cursor."""
+    sites = make(copy=Shape(bricks=2))
+    copy = sites.copy
+    copy.ask("volume", "set", "copy", "brick.write-protect", "off")
+    for number in range(40):
+        sites.write(f"a{number}", KIB)
+    sites.write("large", 64 * MIB)
+    name = sites.take()
+    sites.create()
+    copy.mirror("config", "bwlimit", "1MB")
+    copy.mirror("start")
+    copy.await_status("the cursor has passed the small files",
+                      lambda mirror: (mirror.get("round") or {}).get("cursor", {}).get("offset"))
+    copy.mirror("stop")
+    expect("whether the brick has some of them", any(copy.bricks[1].glob("a*")), True)
+    copy.lose_brick(1)
+    copy.mirror("config", "bwlimit", "off")
+    sites.round(name, lambda: copy.mirror("start"))
+
+
+def deleted_at_source(make: MakeSites) -> None:
+    """The source deletes its newest snapshot. The mirror then has newer files than the last common snapshot."""
+    sites = make()
+    source, copy = sites.source, sites.copy
+    sites.write("file", KIB)
+    sites.start()
+    sites.write("newer", KIB)
+    sites.round()
+    source.ask("snapshot", "delete", "vol@s2")
+    copy.expect_refusal(("mirror", "verify", "copy"), "deleted", "take a new snapshot")
+
+    # The mirror returns to s1 for the next round. If it gets no further, a promotion still brings back s2.
+    sites.write("large", 32 * MIB)
+    copy.mirror("config", "bwlimit", "1MB")
+    sites.take()
+    copy.await_status("the mirror has returned to s1", lambda mirror: mirror["snapshot"] == "s1")
+    source.cut_link()
+    copy.mirror("promote")
+    expect("the promoted snapshot", copy.status()["snapshot"], "s2")
+    sites.expect_mirrored("s2")
+
+
 def verify(make: MakeSites) -> None:
     sites = make()
     sites.copy.ask("volume", "set", "copy", "brick.write-protect", "off")
@@ -168,6 +211,22 @@ def verify(make: MakeSites) -> None:
     sites.expect_mirrored(name)
     expect("what the verification has found after the repair", verified(), (0, []))
     expect("whether a repair is still due", sites.copy.status()["needs_repair"], False)
+
+
+def damaged_promotion(make: MakeSites) -> None:
+    """A promotion says so if the mirror has lost files."""
+    sites = make(copy=Shape(bricks=2))
+    sites.copy.ask("volume", "set", "copy", "brick.write-protect", "off")
+    for number in range(20):
+        sites.write(f"file{number}", KIB)
+    sites.start()
+    sites.copy.mirror("stop")
+    sites.copy.lose_brick(1)
+    eventually(lambda: expect("whether the snapshot is broken",
+                              "broken" in sites.copy.attempt("snapshot", "list", "copy").stdout.lower(), True))
+    said = sites.copy.attempt("mirror", "promote", "copy")
+    expect(f"the exit status of {said}, and whether it warns", (said.returncode, "damaged or missing" in said.stdout),
+           (0, True))
 
 
 def schedules(make: MakeSites) -> None:
@@ -218,4 +277,5 @@ def schedules(make: MakeSites) -> None:
         eventually(lambda: site.ask("mirror", "status", site.volume, statuses=(0,)))
 
 
-CHECKS = (rounds, walks, long_rounds, long_walks, lost_base, lost_goal, verify, schedules)
+CHECKS = (rounds, walks, long_rounds, long_walks, lost_base, lost_goal, lost_brick, deleted_at_source, verify,
+          damaged_promotion, schedules)

@@ -160,6 +160,16 @@ class Site:
         eventually(lambda: expect("the rebalance", self.ask("volume", "rebalance", self.volume, "status")["task"]
                                   ["state"], "completed"), poll_s=POLL_S)
 
+    def lose_brick(self, index: int) -> None:
+        """Replaces a plain brick with an empty one. REQUIRES: brick.write-protect is off."""
+        pid, path = self.brick_pids()[index], self.bricks[index]
+        (path / ".voldfs/brick.json").unlink()
+        kill(pid)
+        self.bricks[index] = path.with_name(f"{path.name}-new")
+        old, new = (f"{self.host.address}:{each}" for each in (path, self.bricks[index]))
+        eventually(lambda: self.ask("volume", "replace-brick", self.volume, old, new, "commit", "force"))
+        self.await_health()
+
     # Processes
 
     def processes(self) -> list[int]:

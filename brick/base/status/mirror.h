@@ -25,19 +25,28 @@ struct MirrorCursor {
   VOLDFS_FIELDS(key, offset);
 };
 
+// Identifies the directories that were the mirror's bricks at one time.
+struct MirrorBricks {
+  uint16_t last = 0;  // The highest ordinal. Bricks that are added later do not change the hash.
+  Id hash{};
+  VOLDFS_FIELDS(last, hash);
+};
+
 // A round brings the mirror from one snapshot of the source, the base, to a later one, the goal.
 struct MirrorRound {
   std::string snapshot{};  // The name of the goal.
   Id goal{}, base{};       // The base is the null id if the volumes have no common snapshot.
   OpenEnum<RoundPhase> phase{};
   MirrorCursor cursor{};
+  MirrorBricks bricks{};  // Those that have the work before the cursor.
   int64_t started = 0;
   uint64_t objects = 0;     // The files and directories that have been compared.
   uint64_t bytes = 0;       // What has been received from the source.
   uint64_t requests = 0;    // The queries that have been sent to the source.
   uint64_t bytes_left = 0;  // An estimate of the file data that is still to be compared.
   uint64_t milliseconds = 0;
-  VOLDFS_FIELDS(snapshot, goal, base, phase, cursor, started, objects, bytes, requests, bytes_left, milliseconds);
+  VOLDFS_FIELDS(snapshot, goal, base, phase, cursor, bricks, started, objects, bytes, requests, bytes_left,
+                milliseconds);
 };
 
 // A comparison of all data at both sites.
@@ -75,7 +84,8 @@ struct Mirror {
   // Without a round, the files are those of `snapshot`.
   Optional<MirrorRound> round{}, last_round{};
   Optional<MirrorVerification> verification{};
-  // A verification has found differences, which the next round repairs by comparing everything.
+  // The files may differ from the last common snapshot, so the next round compares everything. A verification or a
+  // round has found a difference, or that snapshot could not be restored.
   bool needs_repair = false;
   // Why the mirror is not making progress: whole sentences, which end with what to do.
   std::string error{};

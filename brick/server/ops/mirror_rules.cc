@@ -39,6 +39,8 @@ bool is_refused_by_mirror(const ServerState& server, const Session& session, con
   }
   // Any other snapshot would not equal one of the source, and a restore starts by taking one.
   if (step == wire::SnapshotStep::kPrepare) return true;
+  // No snapshot shows these flags, and the administrator must be able to clear one that blocks the writer.
+  if (request.op() == wire::Op::kFlagsSet) return false;
   return begins_change(request) && !(session.is_internal() && comes_from_server(server, session));
 }
 

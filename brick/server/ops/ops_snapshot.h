@@ -17,6 +17,8 @@ Result<void> run_restore_step(Call& call, const wire::SnapshotControlBody& body)
 // These apply the steps kFollow and kSetMirror to the brick's list.
 Result<void> note_follower(Call& call, SnapshotList& list);
 Result<void> set_mirror_note(Call& call, SnapshotList& list);
+// Runs the step kSyncFiles.
+Result<void> sync_for_mirror(Call& call);
 // Ends the sessions of a mirror's former writers, so that their open files cannot block a restore.
 void end_former_writers(ServerState& server);
 

@@ -211,7 +211,7 @@ Result<void> op_snapshot_control(Call& call) {
     case kDelete:
     case kFollow:
     case kSetMirror: return change_snapshot_list(call, *body);
-    case kSyncFiles: return store::past::result_of(store::disk().syncfs(call.store.root()));
+    case kSyncFiles: return sync_for_mirror(call);
     case kHasPart: return reply_whether_needed(call, body->snapshot);
     case kLastUses: return reply_with_last_uses(call);
     default: return run_restore_step(call, *body);

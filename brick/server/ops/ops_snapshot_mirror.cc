@@ -1,7 +1,11 @@
 // The steps of kSnapshotControl that serve a mirror, at its source and on its own bricks.
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <ctime>
+#include <ratio>
 
 #include "brick/base/status/mirror_note.h"
 #include "brick/base/encoding.h"
@@ -29,6 +33,9 @@ Result<void> note_follower(Call& call, SnapshotList& list) {
   std::span<const std::byte> data = call.request.data;
   // A request without a report only tests the key.
   if (data.empty()) return {};
+  // Another brick's note may be outdated, and must not get a higher version.
+  if (call.store.identity().ordinal != call.store.directory().map_document().root_home)
+    return refuse_step(call, EAGAIN, "Another brick has become the home of the root directory. Try again.");
   wire::FollowReport report;
   if (!encoding::take(data, report)) return fail(EPROTO);
 
@@ -61,6 +68,17 @@ Result<void> set_mirror_note(Call& call, SnapshotList& list) {
   if (sent->mirroring.version != list.mirroring.version + 1)
     return refuse_step(call, EAGAIN, "The state of the mirror has been changed by another command. Try again.");
   list.mirroring = sent->mirroring;
+  return {};
+}
+
+Result<void> sync_for_mirror(Call& call) {
+  if (store::disk().syncfs(call.store.root()) != 0) return fail_errno();
+  const store::Identity identity = call.store.identity();
+  struct statx dot {};
+  if (identity.replica.is_none() && ::statx(call.store.dot(), "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &dot) != 0)
+    return fail_errno();
+  const uint64_t birth_ns = static_cast<uint64_t>(dot.stx_btime.tv_sec) * std::nano::den + dot.stx_btime.tv_nsec;
+  call.reply.set_body(wire::SyncFilesReply{identity.brick, identity.generation, dot.stx_ino, birth_ns});
   return {};
 }
 

@@ -185,8 +185,8 @@ void offer_write_grant(ServerState& server, const std::shared_ptr<Session>& sess
   if (request.op() == wire::Op::kWriteBack) {
     // A mount that had lost its session may have reclaimed a descriptor since.
     const Id file = Footprint::of(request).files[0];
-    is_granted =
-        !server.pins.is_handed_out(file) && !server.access.is_read_only() && has_room_for_gathered(server, file);
+    const bool is_read_only = server.access.is_read_only() || server.past.layers.is_mirror();
+    is_granted = !server.pins.is_handed_out(file) && !is_read_only && has_room_for_gathered(server, file);
   } else if (const uint32_t open = open_to_grant(request, reply); open != 0) {
     const auto file = server.store.open_files().find(session->id(), open);
     if (!file) return;

@@ -151,8 +151,13 @@ Explained<Report> promote_to_writable(const Place& place, const VerbLine& line) 
     report.note = "The volume had already been promoted.";
     return report;
   }
-  report.text += fmt::format("The volume is writable. Its files equal snapshot {}, from {} UTC.\n",
-                             mgmt::printable(mirror->snapshot), time_text(mirror->snapshot_taken));
+  report.text += fmt::format("The volume is writable. Its files {} snapshot {}, from {} UTC.\n",
+                             mirror->needs_repair ? "come from" : "equal", mgmt::printable(mirror->snapshot),
+                             time_text(mirror->snapshot_taken));
+  if (mirror->needs_repair)
+    report.text +=
+        "Some files may be damaged or missing, because the mirror was waiting for a repair. If the old source follows "
+        "this volume later, run `voldctl mirror verify` there.\n";
   report.note =
       "The quotas and options of the source were not copied. The source was not told, so make sure that its clients no "
       "longer write to it.";

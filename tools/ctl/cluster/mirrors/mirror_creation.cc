@@ -1,5 +1,7 @@
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "brick/base/config/secret_text.h"
 #include "brick/base/config/server_list.h"
 #include "brick/base/config/snapshot_schedule.h"
@@ -7,6 +9,7 @@
 #include "brick/base/release.h"
 #include "brick/base/text/user_text.h"
 #include "dht/mirror/control.h"
+#include "dht/snapshot/control.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/state/migration.h"
 #include "tools/ctl/amounts.h"
@@ -74,12 +77,24 @@ Explained<CopyContent> examine_copy(const mgmt::Volume& copy, const Id& source_i
                   copy.map.name, mirror_source_text(*stored->mirror)));
 }
 
+bool lacks_schedule(const OptionValues& options) {
+  const auto schedule = SnapshotSchedule::of(options);
+  return schedule && schedule->is_off();
+}
+
 // Returns the options that the volume still lacks for being a mirror.
-OptionValues missing_mirror_options(const OptionValues& options) {
+Explained<OptionValues> missing_mirror_options(const mgmt::Volume& copy, CopyContent content) {
+  const OptionValues& options = copy.map.options;
   OptionValues missing;
   if (!kMirrorOption.in(options)) missing[kMirrorOption.key] = "on";
-  if (const auto schedule = SnapshotSchedule::of(options); schedule && schedule->is_off())
-    missing[kSnapshotKeepOption] = kMirrorSchedule;
+  if (!lacks_schedule(options) || content == CopyContent::kSameMirror) return missing;
+  if (kHasSnapshotsOption.in(options)) {
+    // The administrator may have ended a schedule so that its snapshots do not expire.
+    const auto found = open_as_server(copy).and_then([](const auto& volume) { return dht::list_snapshots(*volume); });
+    if (!found) return explain(found.error());
+    if (std::ranges::any_of(found->list.snapshots, &Snapshot::is_scheduled)) return missing;
+  }
+  missing[kSnapshotKeepOption] = kMirrorSchedule;
   return missing;
 }
 
@@ -96,9 +111,8 @@ Explained<void> set_mirror_options(const Place& place, const std::string& name, 
 }
 
 Explained<status::Mirror> make_mirror(const Place& place, const mgmt::Volume& copy, const dht::SourceAddress& source,
-                                      const Id& source_id) {
+                                      const Id& source_id, const OptionValues& missing) {
   const std::string& name = copy.map.name;
-  const OptionValues missing = missing_mirror_options(copy.map.options);
   if ((!missing.empty() || !kHasSnapshotsOption.in(copy.map.options)) && !daemon_answers(place))
     return explain("Nothing was changed: preparing a volume to be a mirror requires voldmgmt. " + daemon_advice(place));
   return enable_snapshots(place, name)
@@ -109,8 +123,8 @@ Explained<status::Mirror> make_mirror(const Place& place, const mgmt::Volume& co
 }
 
 // `before` is the volume as it was before the command.
-void note_mirror_effects(const dht::VolumeMap& before, CopyContent content, Report& report) {
-  const OptionValues missing = missing_mirror_options(before.options);
+void note_mirror_effects(const dht::VolumeMap& before, CopyContent content, const OptionValues& missing,
+                         Report& report) {
   if (missing.contains(kMirrorOption.key))
     add_note(report,
              "Snapshots and features.mirror are enabled. Releases before 0.5.0 can no longer serve the volume.");
@@ -118,6 +132,10 @@ void note_mirror_effects(const dht::VolumeMap& before, CopyContent content, Repo
     add_note(report, fmt::format("The volume keeps its snapshots by the schedule {}. On a mirror, the schedule only "
                                  "deletes old snapshots. To change it, see `voldctl snapshot config --help`.",
                                  kMirrorSchedule));
+  else if (lacks_schedule(before.options))
+    add_note(report, fmt::format("The volume has no schedule, so its snapshots never expire, and a full list of them "
+                                 "stops the mirror. To set one, run: voldctl snapshot config {} keep {}",
+                                 before.name, kMirrorSchedule));
   if (content == CopyContent::kSameMirror)
     return add_note(report, "The volume already was a mirror of this source. Its servers and its key were replaced.");
   if (content == CopyContent::kOwnFiles)
@@ -161,10 +179,12 @@ Explained<Report> set_up_mirror(const Place& place, const VerbLine& line) {
                   " is not empty. Use an empty volume, or add `force` to keep its files in a snapshot and replace "
                   "them with those of the source.");
 
-  const auto mirror = make_mirror(place, **copy, *source, *source_id);
+  const auto missing = missing_mirror_options(**copy, *content);
+  if (!missing) return refuse(missing.error());
+  const auto mirror = make_mirror(place, **copy, *source, *source_id, *missing);
   if (!mirror) return explain(mirror.error());
   Report report = mirror_report("create", name, *mirror);
-  note_mirror_effects((*copy)->map, *content, report);
+  note_mirror_effects((*copy)->map, *content, *missing, report);
   return report;
 }
 
