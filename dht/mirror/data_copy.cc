@@ -44,9 +44,7 @@ DataCopy::DataCopy(Transfer& transfer, const SnapshotObject& source, Entry live,
 
 Result<void> DataCopy::advance(const OpenFilePtr& file, uint64_t bytes) {
   file_ = file;
-  // Shrink the file first, but extend it last, because the brick saves nothing for an append.
-  Result<void> done;
-  if (!std::exchange(has_started_, true) && live_.attr.size > source_.attr.size) done = set_size();
+  Result<void> done = std::exchange(has_started_, true) ? Result<void>() : begin();
   if (done && bytes_left_ > bytes && is_sparse(source_.attr)) done = skip_holes();
   if (done) {
     const std::vector<wire::Range> pieces = take_pieces(bytes);
@@ -56,6 +54,27 @@ Result<void> DataCopy::advance(const OpenFilePtr& file, uint64_t bytes) {
   is_done_ = done && ranges_.empty();
   file_.reset();
   return done;
+}
+
+// A file that is not sparse is extended last, because the brick saves nothing for an append.
+Result<void> DataCopy::begin() {
+  const uint64_t had = live_.attr.size, wanted = source_.attr.size;
+  if (had > wanted) return set_size();
+  if (had == wanted || !is_sparse(source_.attr)) return {};
+  // xfs allocates blocks beyond the end of a file that is being appended to, and they would fill the holes.
+  const uint64_t end = blocks_in(had) * kBlock;
+  if (auto sized = set_size(); !sized || had == 0 || end >= wanted) return sized;
+  const auto punched = punch({end, wanted - end});
+  return punched == fail(EOPNOTSUPP) ? Result<void>() : punched;
+}
+
+// The last block of the file is freed only if the hole covers all of it.
+Result<void> DataCopy::punch(wire::Range range) {
+  has_changed_ = true;
+  return volume_
+      .fallocate(file_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.offset, blocks_in(range.size) * kBlock,
+                 kAsRoot)
+      .map([](const Entry&) {});
 }
 
 Result<void> DataCopy::set_size() {
@@ -173,11 +192,7 @@ Result<void> DataCopy::make_zero(wire::Range range) {
   if (is_sparse(source_.attr)) {
     const auto data = next_live_data(range.offset);
     if (!data || *data >= end_of(range)) return data.map([](uint64_t) {});
-    has_changed_ = true;
-    // The last block of the file is freed only if the hole covers all of it.
-    const auto punched = volume_.fallocate(file_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.offset,
-                                           blocks_in(range.size) * kBlock, kAsRoot);
-    if (punched || punched.error().code != EOPNOTSUPP) return punched.map([](const Entry&) {});
+    if (const auto punched = punch(range); punched != fail(EOPNOTSUPP)) return punched;
   }
   return write(range.offset, std::vector<std::byte>(range.size));
 }

@@ -33,7 +33,10 @@ class DataCopy {
  private:
   enum class Action : uint8_t { kNone, kFetch, kZero };
 
+  // Sets the size if that has to happen before the data is written.
+  Result<void> begin();
   Result<void> set_size();
+  Result<void> punch(wire::Range range);
   // Drops the ranges before `offset`, rounded down to a block.
   void skip_to(uint64_t offset);
   // Skips what is a hole in both files.

@@ -5,7 +5,7 @@ import signal
 
 from harness.checks import eventually, expect
 from harness.mirrors import holes_of
-from mirror.changes import Changer, write_unnoticed
+from mirror.changes import Changer, write_at, write_unnoticed
 from mirror.sites import KIB, MIB, TEMPORARY, MakeSites, Shape, Site, Sites, kill
 
 CHANGES_PER_ROUND = 40
@@ -106,6 +106,22 @@ def long_rounds(make: MakeSites) -> None:
 
 def long_walks(make: MakeSites) -> None:
     many_rounds(make(source=Shape(replicas=3), copy=Shape(bricks=2), changes_max=1), ("walk",))
+
+
+def holes_on_xfs(make: MakeSites) -> None:
+    """xfs allocates blocks beyond the end of a growing file. They must not end up in the holes."""
+    sites = make(copy=Shape(is_xfs=True))
+    grown = sites.write("grown", MIB)
+    sites.start()
+    for size in (2 * MIB, 3 * MIB):
+        write_at(grown, size - MIB, sites.chance.randbytes(MIB))
+        sites.round()
+    for path in (grown, sites.write("new", 3 * MIB)):
+        os.truncate(path, 16 * MIB)
+    sites.round()
+    for name in ("grown", "new"):
+        taken = os.stat(sites.copy.bricks[0] / name).st_blocks * 512
+        expect(f"whether {name} takes only the space of its data, with {taken} bytes", taken < 3 * MIB + 64 * KIB, True)
 
 
 def lost_base(make: MakeSites) -> None:
@@ -278,4 +294,4 @@ def schedules(make: MakeSites) -> None:
 
 
 CHECKS = (rounds, walks, long_rounds, long_walks, lost_base, lost_goal, lost_brick, deleted_at_source, verify,
-          damaged_promotion, schedules)
+          damaged_promotion, schedules, holes_on_xfs)

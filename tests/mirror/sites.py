@@ -35,6 +35,7 @@ class Shape:
     replicas: int = 1  # of each brick
     gib: int = DISK_GIB
     inodes: int = INODES
+    is_xfs: bool = False
 
 
 class Site:
@@ -44,9 +45,14 @@ class Site:
         self.work, self.build, self.host, self.volume, self.shape = work, build, host, volume, shape
         self.node = Node(work, number, build, host)
         self.disk, self.root = work / f"{volume}-disk", work / volume
-        directory = os.open(work, os.O_RDONLY)
-        Disk(directory, str(self.disk), shape.gib, shape.inodes)
-        os.close(directory)
+        if shape.is_xfs:
+            run("mkfs.xfs", "-q", "-d", f"file,name={self.disk}.image,size={shape.gib}g")
+            run("mount", "--mkdir", "-o", "loop", f"{self.disk}.image", self.disk)
+            os.unlink(f"{self.disk}.image")
+        else:
+            directory = os.open(work, os.O_RDONLY)
+            Disk(directory, str(self.disk), shape.gib, shape.inodes)
+            os.close(directory)
         self.bricks: list[Path] = []
 
     def install(self) -> None:
