@@ -51,7 +51,9 @@ class NamedKeys : public AccessFixture {
   }
   // Sends one request in a session of its own.
   Result<wire::Reply> send(const NamedKey& key, wire::Request request, bool unix_socket = false) const {
-    const auto options = with(key);
+    return send(with(key), std::move(request), unix_socket);
+  }
+  Result<wire::Reply> send(const client::ClientOptions& options, wire::Request request, bool unix_socket) const {
     const size_t sessions_before = brick_.server->sessions();
     const auto control = client::Connection::open(brick_.address(unix_socket), options, Kind::kControl, 0).value();
     const uint64_t session = request.header().session = control->welcome().session;
@@ -156,15 +158,19 @@ TEST_F(NamedKeys, SnapshotsKey_ManyReports_AreStoredOnceASecond_AndOnlyByTheRoot
 TEST_F(NamedKeys, SnapshotsKey_SnapshotThatTheBrickLacks_ShowsNothingOfTheLiveVolume) {
   set_option(kSnapshotsOption, "on");
   const std::string list = SnapshotList{.next = 2, .snapshots = {{1, Id::random(), "before-this-brick"}}}.to_json();
-  const auto server = client::Connection::open(brick_.address(true), brick_.client_options(), Kind::kAsk, 0).value();
   const wire::SnapshotControlBody merge{wire::SnapshotStep::kMerge};
-  ASSERT_TRUE(server->ask_within({Op::kSnapshotControl, merge, {}, {}, std::as_bytes(std::span(list))}, kSoonMs));
-  const auto reader = open(with(reader_), Kind::kAsk).value();
+  const wire::Request request(Op::kSnapshotControl, merge, {}, {}, std::as_bytes(std::span(list)));
+  ASSERT_EQ(0, error_of(send(brick_.client_options(), request, /*unix_socket=*/true)));
+  const auto options = with(reader_);
+  const auto control = open(options, Kind::kControl).value();
+  const auto reader = open(options, Kind::kRequests, control->welcome().session).value();
   for (const auto& [snapshot, error] : {std::pair(1U, ENOENT), std::pair(99U, ESTALE)}) {
     const wire::SnapshotReadBody stat{
         .query = wire::SnapshotQuery::kStat, .snapshot = snapshot, .object = {kRootId, {}}};
+    wire::Request read(Op::kSnapshotRead, stat);
+    read.header().session = control->welcome().session, read.header().sequence = snapshot;
     wire::Reply reply;
-    ASSERT_TRUE(reader->send({Op::kSnapshotRead, stat}) && reader->receive(reply, {}));
+    ASSERT_TRUE(reader->send(read) && reader->receive(reply, {}));
     EXPECT_EQ(error, static_cast<int>(reply.header.status));
     EXPECT_EQ(0U, reply.header.body_size + reply.header.data_size);
   }
@@ -176,12 +182,11 @@ TEST_F(NamedKeys, SnapshotsKey_ManyStalledRequests_DoNotStallMounts_AndEndWithTh
   const wire::Request echo(Op::kEcho, std::span(data));
   const auto waiting = open(with(reader_), Kind::kAsk).value();
   const auto connect = [&] { return client::Connection::open(brick_.address(true), with(reader_), Kind::kAsk, 0); };
-  std::vector<std::unique_ptr<client::Connection>> stalled;
-  for (size_t i = 1; i < kSnapshotReaderConnectionsMax; ++i) {
-    stalled.push_back(connect().value());
-    send_bytes(stalled.back()->fd(), bytes_of(whole(echo)).substr(0, sizeof(wire::RequestHeader)));
-  }
+  std::vector<std::unique_ptr<client::Connection>> stalled(kSnapshotReaderConnectionsMax - 1);
+  for (auto& connection : stalled) connection = connect().value();
   EXPECT_EQ(EUSERS, error_of(connect()));
+  const std::string header = bytes_of(whole(echo)).substr(0, sizeof(wire::RequestHeader));
+  for (const auto& connection : stalled) send_bytes(connection->fd(), header);
   constexpr uint32_t kStalledMs = 3 * kPayloadWaitMs;
   ASSERT_TRUE(eventually([&] { return !waiting->ask_within(echo, kStalledMs); }));
   EXPECT_TRUE(send(full_, echo));
