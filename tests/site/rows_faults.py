@@ -145,7 +145,10 @@ def slow_disk(site: Site, chance: random.Random) -> None:
 
     if not has_primary:
         site.allow_wait(SLOW_PRIMARY_S)
-    strike(site, chance, Fault("slow-disk", set(), lambda: set_slow(False)), lambda: set_slow(True), is_tolerated(site))
+    # Beside an arbiter there are only two copies, and a slow one stays in the set.
+    lasts = is_tolerated(site) and all(len(site.cluster.disks_of(entry, with_arbiter=False)) == 3
+                                       for entry in site.cluster.entries())
+    strike(site, chance, Fault("slow-disk", set(), lambda: set_slow(False)), lambda: set_slow(True), lasts)
 
 
 @row(0.2, when=lambda site: site.fault is not None)
