@@ -81,6 +81,8 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
   const auto add = [&effects](const Id& object, Effect::Kind kind, Visibility visibility = kImplied) {
     if (!object.is_none()) effects.push_back({object, kind, visibility});
   };
+  // A call that fails may still have set the times. The kernel allows for that only after a write.
+  const Visibility if_done = exchange.status == 0 ? kReported : kHidden;
 
   switch (info_of(exchange.op).changes) {
     case Changes::kCreate: {
@@ -134,11 +136,11 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
       add(subject, body_from<OpenBody>(request).flags & O_TRUNC ? kAttributes : kAccessTime, kReported);
       break;
     case Changes::kAccessTime: add(subject, kAccessTime, kReported); break;
-    case Changes::kSetattr: add(subject, kind_of_setattr(body_from<SetattrBody>(request)), kReported); break;
+    case Changes::kSetattr: add(subject, kind_of_setattr(body_from<SetattrBody>(request)), if_done); break;
     case Changes::kWriteBack: add(subject, kind_of_setattr(body_from<WriteBackBody>(request)), kReported); break;
     case Changes::kFlags: add(subject, kAttributes, kHidden); break;
     case Changes::kData: add(subject, kAttributes, kReported); break;
-    case Changes::kCopyRange: add(body_from<CopyRangeBody>(request).to.id, kAttributes, kReported); break;
+    case Changes::kCopyRange: add(body_from<CopyRangeBody>(request).to.id, kAttributes, if_done); break;
     case Changes::kFallocate:  // one that fails keeps the blocks that it has got
       add(subject, kAttributes, exchange.status == 0 ? kImplied : kHidden);
       break;

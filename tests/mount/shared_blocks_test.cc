@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -153,6 +154,33 @@ TEST_F(SharedBlocks, Clone_UnderAQuota_CountsInFull) {
   EXPECT_EQ(first_shared_at({}), 0);
   EXPECT_TRUE(has_left(2 * kMebibyte));
   EXPECT_EQ(copy_to("second"), EDQUOT);
+}
+
+// Before it refuses a copy that would leave a hole, the brick frees the blocks in that gap, which sets the mtime.
+TEST_F(SharedBlocks, Copy_RefusedByAQuota_LeavesNoOldTimeInTheCache) {
+  ASSERT_NO_FATAL_FAILURE(start(Replicas::kThree, "xfs", 4 * kMebibyte));
+  const std::filesystem::path small = mount_ / "small";
+  std::ofstream(small) << "data";
+  servers_->site().change_map([](dht::VolumeMap& map) {
+    map.quotas.enabled = map.quotas.nests = true;
+    ++map.quotas.generation;
+    map.quotas.limits.push_back({kWholeVolume, kRootId, {5 * kMebibyte}, {0}});
+  });
+  ASSERT_TRUE(eventually([&] { return std::filesystem::space(mount_).available < kMebibyte; }));
+  const auto stored_time = [&] { return std::filesystem::last_write_time(servers_->disk({}) / "small"); };
+  int changes = 0;
+  ASSERT_TRUE(eventually([&] {
+    const auto before = std::filesystem::last_write_time(small);
+    unique_fd target(::open(small.c_str(), O_WRONLY | O_CLOEXEC));
+    off_t from = 0, to = kMebibyte;
+    const ssize_t copied = ::copy_file_range(file_.get(), &from, target.get(), &to, 4 * kMebibyte, 0);
+    EXPECT_EQ(copied < 0 ? errno : 0, EDQUOT);
+    target.reset();
+    const auto shown = std::filesystem::last_write_time(small);
+    EXPECT_TRUE(eventually([&] { return stored_time() == shown; }));
+    changes += stored_time() != before ? 1 : 0;
+    return changes == 3 || HasFailure();
+  }));
 }
 
 using SharedBlocksFault = SharedBlocks;
