@@ -11,6 +11,7 @@
 #include "brick/base/clock.h"
 #include "brick/base/encoding.h"
 #include "brick/wire/mirror.h"
+#include "brick/wire/steps.h"
 #include "dht/util/retry.h"
 
 namespace voldfs::dht {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "brick/server/ops/read_only.h"
+#include "brick/store/past/past.h"
 #include "brick/wire/mirror.h"
 #include "brick/wire/op_info.h"
 

@@ -11,6 +11,7 @@
 #include "brick/base/encoding.h"
 #include "brick/server/ops/ops_snapshot.h"
 #include "brick/server/state/server_state.h"
+#include "brick/store/past/past.h"
 #include "brick/wire/mirror.h"
 
 namespace voldfs::server {
