@@ -28,11 +28,12 @@ def facts(machine, directory):
 def mirror_snapshot(source, volume, mirror, name):
     def has_arrived():
         (status,) = json.loads(mirror.run("voldctl --json mirror status", statuses=(0, 1, 3)))["mirrors"]
-        is_later = status["snapshot"].startswith("auto") and status["snapshot_taken"] > taken
-        expect(f"whether {name} has arrived in {status}", status["snapshot"] == name or is_later, True)
+        # The schedule may have taken a later one, even within the same second.
+        names = [each["name"] for each in json.loads(source.run(f"voldctl --json snapshot list {volume}"))["snapshots"]]
+        expect(f"whether {name} of {names} has arrived in {status}", status["snapshot"] in names[names.index(name):],
+               True)
 
-    answer = source.run(f"voldctl --json snapshot create {name} {volume} no-timestamp")
-    taken = json.loads(answer)["snapshot"]["created"]
+    source.run(f"voldctl snapshot create {name} {volume} no-timestamp")
     eventually(has_arrived, poll_s=1)
 
 
