@@ -68,9 +68,11 @@ Explained<void> WriteBarrier::sync() {
   const ControlCalls calls(volume_);
   const status::MirrorBricks before = bricks();
   std::map<SubvolumeId, wire::SyncFilesReply> synced;
-  for (const Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kSyncFiles})) {
+  for (Answer& answer : calls.send_step(calls.bricks(), {.step = wire::SnapshotStep::kSyncFiles})) {
+    const auto identity = answer.reply.body<wire::SyncFilesReply>();
+    if (answer.status && !identity) answer.status = fail(EPROTO);
     if (!answer.status) return explain(calls.describe_error(answer));
-    synced[answer.ordinal] = answer.reply.body<wire::SyncFilesReply>().value_or(wire::SyncFilesReply{});
+    synced[answer.ordinal] = *identity;
   }
   synced_ = std::move(synced);
   if (!has_all(before))
