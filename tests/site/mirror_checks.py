@@ -52,6 +52,13 @@ def await_arrival(site: Site, name: str) -> None:
         mirror["snapshot"] == name or is_automatic(mirror["snapshot"]) and mirror["snapshot"] not in older))
 
 
+def is_unchanged(live: str, in_snapshot: str) -> bool:
+    try:
+        return os.lstat(live).st_ctime_ns == os.lstat(in_snapshot).st_ctime_ns
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+
+
 def expect_times_and_holes(site: Site, name: str, tree: Tree) -> None:
     """The model has neither the holes, nor the times of directories and symbolic links. The source's snapshot has."""
     original, copy = site.root(site.admin) / ".snaps" / name, site.offsite.root / ".snaps" / name
@@ -61,9 +68,12 @@ def expect_times_and_holes(site: Site, name: str, tree: Tree) -> None:
                *({path: os.lstat(f"{root}{path}").st_mtime_ns for path in paths} for root in (copy, original)))
         for path in tree.large_files():
             status = os.stat(f"{original}{path}")
-            if status.st_blocks * 512 < status.st_size:
-                expect(f"check 9: the holes of {path} that are filled in the mirror's {name}",
-                       filled_holes(holes_of(f"{original}{path}"), holes_of(f"{copy}{path}")), [])
+            if status.st_blocks * 512 >= status.st_size:
+                continue
+            filled = filled_holes(holes_of(f"{original}{path}"), holes_of(f"{copy}{path}"))
+            # A snapshot reports a hole as data once the live file has been written there.
+            if filled and is_unchanged(f"{site.offsite.root}{path}", f"{copy}{path}"):
+                raise Failed(f"check 9: the holes {filled} of {path} are filled in the mirror's {name}")
 
 
 def check_mirrored(site: Site, name: str) -> None:
