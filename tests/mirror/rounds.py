@@ -11,6 +11,7 @@ from mirror.sites import KIB, MIB, TEMPORARY, MakeSites, Shape, Site, Sites, kil
 CHANGES_PER_ROUND = 40
 FURTHER_SLICES_MAX = 6
 CATCH_TRIES = 5
+SNAPSHOTS_MAX = 256
 
 
 def start_with_tree(sites: Sites) -> Changer:
@@ -245,15 +246,16 @@ def damaged_promotion(make: MakeSites) -> None:
            (0, True))
 
 
+def await_newer(site: Site, count: int) -> None:
+    """Waits until the site's schedule has taken so many snapshots."""
+    known, seen = set(site.snapshots()), set()
+    eventually(lambda: expect("whether the schedule has gone on",
+                              len(seen.update(site.snapshots()) or seen - known) >= count, True), poll_s=0.3)
+
+
 def schedules(make: MakeSites) -> None:
     sites = make()
     source, copy = sites.source, sites.copy
-
-    def await_newer(count: int) -> None:
-        """Waits until the source's schedule has taken so many snapshots."""
-        known, seen = set(source.snapshots()), set()
-        eventually(lambda: expect("whether the schedule has gone on",
-                                  len(seen.update(source.snapshots()) or seen - known) >= count, True), poll_s=0.3)
 
     # A source that takes many snapshots cannot push the mirror's old ones out.
     sites.write("file", 8 * MIB)
@@ -275,7 +277,7 @@ def schedules(make: MakeSites) -> None:
     eventually(lambda: expect("the base that the source knows", source.overview()["followers"][0]["snapshot"],
                               copy.status()["snapshot"]))
     copy.cut_link()
-    await_newer(6)
+    await_newer(source, 6)
     base = copy.status()["snapshot"]
     expect(f"whether the source still has {base} among {source.snapshots()}", base in source.snapshots(), True)
     expect(f"whether the others of {source.snapshots()} expire",
@@ -293,5 +295,46 @@ def schedules(make: MakeSites) -> None:
         eventually(lambda: site.ask("mirror", "status", site.volume, statuses=(0,)))
 
 
+def full_list(make: MakeSites) -> None:
+    """A mirror that has fallen behind must not take the place that the source's schedule needs."""
+    sites = make()
+    source, copy = sites.source, sites.copy
+    sites.write("file", MIB)
+    sites.start()
+    source.ask("snapshot", "config", "vol", "keep", "1x2s")
+    eventually(lambda: expect("whether the source knows that the mirror follows its schedule",
+                              source.overview()["followers"][0]["snapshot"].startswith("auto"), True))
+    copy.cut_link()
+    await_newer(source, 3)
+    base = source.overview()["followers"][0]["snapshot"]
+    expect(f"whether the base {base} is spared while there is room", base in source.snapshots(), True)
+
+    while sites.count < SNAPSHOTS_MAX - 2:
+        sites.take(is_described=False)
+    await_newer(source, 3)
+    expect(f"whether the base {base} is left", base in source.snapshots(), False)
+
+    source.ask("snapshot", "config", "vol", "keep", "off")
+    sites.write("later", KIB)
+    sites.round(begin=copy.repair_link)
+
+
+def quotas(make: MakeSites) -> None:
+    """The quotas that are set for the time after a promotion do not hold a round up."""
+    sites = make()
+    root = sites.source.root
+    sites.write("limited/small", KIB)
+    sites.write("free/tree/large", 4 * MIB)
+    sites.start()
+    sites.copy.ask("volume", "quota", "copy", "enable")
+    sites.copy.ask("volume", "quota", "copy", "limit-usage", "/limited", "1MB")
+    sites.write("limited/new", 2 * MIB)
+    sites.round()
+    (root / "free/tree").rename(root / "limited/tree")
+    (root / "limited/small").rename(root / "free/small")
+    os.link(root / "limited/new", root / "free/link")
+    sites.round().expect_below("the renames across the quota's border", MIB)
+
+
 CHECKS = (rounds, walks, long_rounds, long_walks, lost_base, lost_goal, lost_brick, deleted_at_source, verify,
-          damaged_promotion, schedules, holes_on_xfs)
+          damaged_promotion, schedules, full_list, quotas, holes_on_xfs)
