@@ -23,8 +23,6 @@ constexpr int64_t kBusyMs = 1'000;
 // A shorter outage costs nothing. After a longer one, the round continues from its cursor.
 constexpr int64_t kOutageMs = 10'000;
 constexpr std::chrono::milliseconds kOutagePause{200};
-// This leaves room for what the callers build from the replies that they have already got.
-constexpr uint64_t kResidentBytesMax = uint64_t{700} << 20;
 
 // Estimates the bytes of a query's answer, or for hashes the work at the disk.
 uint64_t weight_of(const wire::SnapshotReadBody& body, size_t data_size) {
@@ -59,10 +57,10 @@ Result<Result<wire::Reply>> take_answer(std::span<const std::byte>& in) {
 
 }  // namespace
 
-bool has_too_much_memory() {
+bool has_too_much_memory(uint64_t resident_bytes_max) {
   uint64_t pages = 0, resident_pages = 0;
   std::ifstream("/proc/self/statm") >> pages >> resident_pages;
-  return resident_pages * static_cast<uint64_t>(::getpagesize()) > kResidentBytesMax;
+  return resident_pages * static_cast<uint64_t>(::getpagesize()) > resident_bytes_max;
 }
 
 Result<wire::Reply> SourceLink::ask(SubvolumeId brick, const wire::SnapshotReadBody& body, std::string_view name,
@@ -114,7 +112,7 @@ void SourceLink::send_front(SubvolumeId brick, Queue& queue, NativeLock<LockLeve
 }
 
 Result<SourceLink::Answers> SourceLink::send(SubvolumeId brick, const std::vector<Query*>& batch) {
-  if (has_too_much_memory()) return fail(ENOMEM);
+  if (has_too_much_memory(resident_bytes_max_)) return fail(ENOMEM);
   std::vector<std::byte> queries;
   for (const Query* query : batch) {
     if (query->name.size() > wire::kNameMax) return fail(EPROTO);

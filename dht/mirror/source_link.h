@@ -11,8 +11,11 @@
 
 namespace voldfs::dht {
 
-// Returns true if the process must not take more memory, in order to stay below 1 GiB.
-bool has_too_much_memory();
+// A worker stays below 1 GiB. This limit leaves room for what it builds from the replies that it has already got.
+inline constexpr uint64_t kResidentBytesMax = uint64_t{700} << 20;
+
+// Returns true if the whole process has more resident memory than that.
+bool has_too_much_memory(uint64_t resident_bytes_max = kResidentBytesMax);
 
 // Carries a mirror's queries to the bricks of its source (docs/design/mirrors.md, "The link").
 //
@@ -27,7 +30,8 @@ class SourceLink final : public QueryChannel {
   static constexpr uint32_t kReadBytes = 256 << 10;
 
   // `rpc` and `loops` must outlive the link. `bwlimit` is in bytes per second, and 0 means no limit.
-  SourceLink(Rpc& rpc, ParallelLoops& loops, uint64_t bwlimit) : rpc_(rpc), loops_(loops), bwlimit_(bwlimit) {}
+  SourceLink(Rpc& rpc, ParallelLoops& loops, uint64_t bwlimit, uint64_t resident_bytes_max = kResidentBytesMax)
+      : rpc_(rpc), loops_(loops), bwlimit_(bwlimit), resident_bytes_max_(resident_bytes_max) {}
 
   // Fails with EHOSTDOWN once any brick has stayed unreachable, with ENOMEM if the process has too much memory, and
   // otherwise with the error of the query.
@@ -71,7 +75,7 @@ class SourceLink final : public QueryChannel {
 
   Rpc& rpc_;
   ParallelLoops& loops_;
-  const uint64_t bwlimit_;
+  const uint64_t bwlimit_, resident_bytes_max_;
   std::atomic<SubvolumeId> lost_brick_ = 0;
   std::atomic<uint64_t> queries_ = 0, bytes_received_ = 0;
 

@@ -210,7 +210,8 @@ class MirrorTransfer : public testing::Test {
   Cluster source_cluster_{{.bricks = 2}}, mirror_cluster_{{.bricks = 2}};
   const std::unique_ptr<dht::Volume> source_ = connect(source_cluster_), mirror_ = connect(mirror_cluster_);
   dht::ParallelLoops loops_{32};
-  dht::SourceLink link_{source_->components().rpc, loops_, 0};
+  // A worker's limit on memory does not fit this process, which also holds four bricks and may have a sanitizer.
+  dht::SourceLink link_{source_->components().rpc, loops_, 0, UINT64_MAX};
   voldfs::Snapshot base_, goal_;
   dht::Cursor cursor_;
   int steps_left_ = 0;
@@ -246,6 +247,14 @@ TEST_F(MirrorTransfer, ALyingSource_CannotChangeTheMirrorsSnapshots_AndAWalkRepa
   }
   mirror_->tell_releases();
   EXPECT_EQ(mirror_cluster_.check(), "");
+}
+
+TEST_F(MirrorTransfer, AProcessAboveItsMemoryLimit_TakesNoMoreReplies_AndChangesNothing) {
+  ASSERT_EQ(walk(base_, link_), 0);
+  dht::SourceLink limited{source_->components().rpc, loops_, 0, 1 << 20};
+  EXPECT_EQ(walk(goal_, limited), ENOMEM);
+  EXPECT_EQ(limited.bytes_received(), 0U);
+  EXPECT_EQ(describe_mirror(), describe(*source_, base_));
 }
 
 TEST_F(MirrorTransfer, OnlyTheCurrentWriter_ChangesAMirror_AndNoWriterAPromotedOne) {
