@@ -257,7 +257,7 @@ void keep_snapshots(ClusterState& backup, const dht::VolumeMap& later, const std
   if (!volume || servers_key.empty() || (!volume->servers_key.empty() && later.version < volume->map.version)) return;
   auto kept = std::make_shared<Volume>(*volume);
   kept->servers_key = servers_key;
-  for (const char* key : {kSnapshotsOption, kSnapshotKeepOption, kUssOption.key}) {
+  for (const char* key : {kSnapshotsOption, kSnapshotKeepOption, kUssOption.key, kMirrorOption.key}) {
     if (later.keys.was_ever_used() && !kHasSnapshotsOption.in(later.options)) break;  // The key is not for snapshots.
     kept->map.options.erase(key);
     if (later.options.contains(key)) kept->map.options[key] = later.options.at(key);

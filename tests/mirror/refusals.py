@@ -152,4 +152,17 @@ def ended_schedule(make: MakeSites) -> None:
     expect("the options", sites.copy.node.volumes()["copy"]["map"]["options"], options)
 
 
-CHECKS = (refusals, full_mirror, full_first_copy, full_at_snapshot, protected_file, ended_schedule)
+def earlier_backup(make: MakeSites) -> None:
+    """A mirror stays one when the cluster's state is restored from a time before it was created."""
+    sites = make()
+    sites.write("file", KIB)
+    sites.copy.node.ctl("backup", sites.work / "backup.json")
+    sites.start()
+    options = sites.copy.node.volumes()["copy"]["map"]["options"]
+    sites.copy.node.ctl("restore", sites.work / "backup.json")
+    expect("the options", sites.copy.node.volumes()["copy"]["map"]["options"], options)
+    sites.write("later", KIB)
+    sites.round()
+
+
+CHECKS = (refusals, full_mirror, full_first_copy, full_at_snapshot, protected_file, ended_schedule, earlier_backup)

@@ -10,5 +10,5 @@ voldfs_mirror_tests(mount.managed.fault 600 rounds walks costs refusals way_back
 voldfs_mirror_tests(mount.managed.fault.slow 1260 long_rounds long_walks lost_base lost_goal verify schedules resume
                     seed unfinished_promotion open_file frozen_worker no_management full_mirror many_files lost_brick
                     deleted_at_source damaged_promotion full_first_copy full_at_snapshot protected_file ended_schedule
-                    full_list quotas)
+                    full_list quotas earlier_backup)
 voldfs_mirror_tests(mount.managed.slow 3660 memory)
