@@ -44,7 +44,8 @@ std::vector<Verb> mirror_verbs() {
        .example = "copy",
        .run = show_mirror_status,
        .details = "The lag is the age of the newest snapshot that both sites have. A mirror is late\n"
-                  "if that exceeds three periods of the source's schedule. The exit status is then 1.\n"},
+                  "if that exceeds three periods of the source's schedule, or three days without a\n"
+                  "schedule. The exit status is then 1. A stopped mirror is not late at its own site.\n"},
       {.name = "config",
        .summary = "Show a mirror's configuration, or limit its bandwidth",
        .forms = {"COPY [bwlimit RATE|off]"},

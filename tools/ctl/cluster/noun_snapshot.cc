@@ -30,7 +30,7 @@ std::vector<Verb> own_snapshot_verbs() {
                   "  - Deleting a file, or moving it in a rebalance, does not free the space that\n"
                   "    a snapshot still needs.\n"
                   "  - The first time that data is overwritten or truncated after a snapshot, the\n"
-                  "    old data is copied. On a full disk this fails with ENOSPC, and so can rm.\n"
+                  "    old data is kept. On a full disk this fails with ENOSPC, and so can rm.\n"
                   "  - Files in .snaps keep their old permissions, even after a later chmod.\n"
                   "\n"
                   "See snapshots.md in the manual for details.\n",

@@ -286,7 +286,8 @@ constexpr const char* kNewBricksInAnyOrder =
     "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [force]";
 constexpr const char* kForceOfNewBricks =
     "allows a brick to be on the root file system, to be a mount point, or to share a file system with another brick. "
-    "It also allows several replicas of a set on the same server.";
+    "It also allows several replicas of a set on the same server. In `volume create`, it accepts directories that have "
+    "different files of the same name.";
 
 void add_watch_flag(CLI::App& verb) {
   verb.add_flag_callback("--watch", [] {}, "With status: wait until the task has finished");

@@ -91,11 +91,12 @@ bool take_job_results(std::span<const RemoteJob> jobs, ImportSurvey& survey) {
     if (!job.result.error.empty()) failed.add(prefix + job.result.error);
     unfit.add_all(job.result.obstacles, prefix);
     unhealed.add_all(job.result.unhealed, prefix);
-    const std::string obstacle = job.result.kernel.empty() ? "" : kernel_obstacle(job.result.kernel);
-    if (!obstacle.empty() && peers.insert(job.where.peer).second) kernels.add(job.where.peer + ": " + obstacle);
+    const bool is_too_old = !job.result.kernel.empty() && !kernel_obstacle(job.result.kernel).empty();
+    if (is_too_old && peers.insert(job.where.peer).second) kernels.add(job.where.peer + ": " + job.result.kernel);
   }
   add_finding(survey.obstacles, "not-scanned", failed, "These bricks could not be scanned.", "");
-  add_finding(survey.obstacles, "kernel", kernels, "voldfs does not run on the kernels of these servers.", "");
+  add_finding(survey.obstacles, "kernel", kernels, "The kernels of these servers are too old.",
+              "Boot a newer kernel on them. install.md in the manual says which ones voldfs requires.");
   add_finding(survey.obstacles, "brick", unfit, "These bricks cannot be converted as they are.", "");
   add_finding(survey.obstacles, "pending-heals", unhealed, "These files await a heal.",
               fmt::format("With the volume started, run `gluster volume heal {0}`, and wait until `gluster volume heal "
