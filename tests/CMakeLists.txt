@@ -232,7 +232,7 @@ if(TARGET voldfs_mgmt)
   add_test(NAME disks.keeping COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/disks/check_keeping.py ${CMAKE_BINARY_DIR} --seconds=120)
   set_tests_properties(disks.keeping PROPERTIES LABELS mount.managed.slow TIMEOUT 3600 RUN_SERIAL TRUE)
   foreach(name 47598b0-plain e75e22b1-rebalanced e75e22b1-replicated cf2f0b76-quotas-quarantine 0.4.0-snapshots
-      0.4.0-quotas-claim)
+      0.4.0-quotas-claim 0.5.0-keys 0.5.0-mirror 0.5.0-imports)
     add_test(NAME stored.${name}
       COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/stored/check_stored.py ${CMAKE_BINARY_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/stored/${name}.tar.xz)
     set_tests_properties(stored.${name} PROPERTIES LABELS mount.managed TIMEOUT 300 COST 20)

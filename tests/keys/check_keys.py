@@ -37,6 +37,8 @@ class Site:
         self.cluster = Cluster(work, build)
         self.cluster.is_one_set = is_replicated
         self.first, self.nodes = self.cluster.first, self.cluster.nodes
+
+    def install(self) -> None:
         self.cluster.join()
         self.cluster.create_volume({"client.on-brick-down": "error", "brick.min-free": "0"})
 
@@ -370,7 +372,9 @@ def main() -> int:
     client_build = Build.at("old", options.old_build) if options.old_build else build
     with tempfile.TemporaryDirectory(prefix="voldfs-keys-", dir="/var/tmp") as name:
         def check() -> None:
-            CHECKS[options.check](Site(Path(name), build, client_build, is_replicated=options.check == "replicas"))
+            site = Site(Path(name), build, client_build, is_replicated=options.check == "replicas")
+            site.install()
+            CHECKS[options.check](site)
 
         return sandbox.run(lambda: logs.shown_on_failure(Path(name), check))
 

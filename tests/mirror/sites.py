@@ -36,6 +36,7 @@ class Shape:
     gib: int = DISK_GIB
     inodes: int = INODES
     is_xfs: bool = False
+    has_own_disk: bool = True  # Without one, the bricks are in the work directory.
 
 
 class Site:
@@ -45,7 +46,9 @@ class Site:
         self.work, self.build, self.host, self.volume, self.shape = work, build, host, volume, shape
         self.node = Node(work, number, build, host)
         self.disk, self.root = work / f"{volume}-disk", work / volume
-        if shape.is_xfs:
+        if not shape.has_own_disk:
+            self.disk.mkdir(exist_ok=True)
+        elif shape.is_xfs:
             run("mkfs.xfs", "-q", "-d", f"file,name={self.disk}.image,size={shape.gib}g")
             run("mount", "--mkdir", "-o", "loop", f"{self.disk}.image", self.disk)
             os.unlink(f"{self.disk}.image")

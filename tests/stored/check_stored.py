@@ -1,63 +1,49 @@
 #!/usr/bin/python3 -B
-"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated|quotas-quarantine|snapshots|quotas-claim]
+"""check_stored.py BUILD ARCHIVE [--record=KIND]
 
 Opens what a release has stored, with the programs of BUILD. ARCHIVE holds an ext4 image with all files of a stopped
 cluster: bricks, maps, management logs, a mount's map cache, a backup, and what the release has shown of them. It is an
 image because replicas know their files by inode.
 
 With --record, BUILD is that of a release, and ARCHIVE is written. The archive of a release never changes afterwards.
-The kind quotas-claim needs voldcsi in that build. tests/csi/check_released.py opens its claim with the driver."""
+The kind quotas-claim needs voldcsi in that build. tests/csi/check_released.py opens its claim with the driver.
+The kinds keys, mirror and imports have modules of their own, and so should each new kind."""
 
 import argparse
 import importlib
 import json
 import os
-import random
-import re
 import select
 import signal
-import socket
 import sys
 import tempfile
-import uuid
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(TESTS))
+sys.path[:0] = [str(TESTS), str(TESTS.parent / "tools")]
 from harness import sandbox  # noqa: E402
 from harness.builds import Build  # noqa: E402
 from harness.checks import WAIT_S, Failed, eventually, expect, run  # noqa: E402
 from harness.cluster import VOLUME, Cluster, terminate  # noqa: E402
 from harness.mounts import Mount  # noqa: E402
+from stored import image, lagging_mirror, named_keys, unfinished_imports  # noqa: E402
+from stored.image import WORK  # noqa: E402
 from upgrade import growth, logs, nested_quotas, quotas, rebalance, replication, snapshots, tree  # noqa: E402
 
-WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
+# Each has record(build, scratch), which returns the record, and check(build, record, scratch).
+MODULES = {"keys": named_keys, "mirror": lagging_mirror, "imports": unfinished_imports}
 UNPROTECTED = Path("/run/unprotected")  # a bind mount of WORK, which leaves out the bricks' write protection
-RECORD = WORK / "record.json"
 OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
-# A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
-LOG_GIVEN_UP = re.compile(r" (log_lost|cluster_begun_anew|goes_on_\w+|identity_taken_from_copy|secret_mended) ")
 ORPHANS_CURSOR = "trusted.voldfs.orphans"
-CLONE_NEWUTS = 0x04000000
 WITH_SNAPSHOTS = ("snapshots", "quotas-claim")
 ONE_SET = ("replicated", "quotas-quarantine", *WITH_SNAPSHOTS)
 SCHEDULE = "2x52w"
 SOUND, ROTTEN = b"sound " * 2048, b"rotten" * 2048  # whole blocks, by which a restarted replica counts
 
 
-class Compressible(random.Random):
-    def randbytes(self, count):
-        return (super().randbytes(251) * (count // 251 + 1))[:count]
-
-
 def options_of(kind):
     return (OPTIONS | ({"features.snapshots": "on", "snapshot.keep": SCHEDULE} if kind in WITH_SNAPSHOTS else {})
             | ({"csi.claims-directory": "/claims"} if kind == "quotas-claim" else {}))
-
-
-def mount_image(image):
-    WORK.mkdir()
-    run("mount", "-o", "loop", image, WORK)
 
 
 def look(mount):
@@ -72,14 +58,6 @@ def bricks_of(cluster):
 def stop_management(cluster):
     for node in cluster.nodes:
         node.stop()
-
-
-def become_another_machine(scratch):
-    """The machine that records then finds the same differences as any other."""
-    sandbox.unshare(CLONE_NEWUTS)
-    socket.sethostname("server")
-    (scratch / "boot_id").write_text(f"{uuid.uuid4()}\n")
-    run("mount", "--bind", scratch / "boot_id", "/proc/sys/kernel/random/boot_id")
 
 
 def quarantined(cluster):
@@ -107,7 +85,7 @@ def fill_quarantine(cluster, mount):
 def expect_quarantine(cluster, mount, stored, scratch):
     replication.await_health(cluster)
     found = quarantined(cluster)
-    expect(f"whether the quarantine is as stored:\n{stored}\n{found}\n", is_part(stored, found), True)
+    expect(f"whether the quarantine is as stored:\n{stored}\n{found}\n", image.is_part(stored, found), True)
     cluster.first.ctl("volume", "quarantine", VOLUME, "restore", stored[0]["id"], scratch / "kept")
     expect("the kept copy", (scratch / "kept").read_bytes(), ROTTEN)
     expect("the repaired file", (mount.path / "rots").read_bytes(), SOUND)
@@ -140,7 +118,7 @@ def expect_snapshots(cluster, build, stored, scratch):
 def fill_claim(cluster, build, mount, scratch):
     """Only this step needs gRPC, so it imports the driver's tests late."""
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-    sys.path += [str(TESTS / "csi"), str(TESTS.parent / "tools")]
+    sys.path.append(str(TESTS / "csi"))
     cluster.first.ctl("volume", "set", VOLUME, "csi.claims-directory", "/claims")
     (scratch / "node").mkdir()
     return importlib.import_module("released").record(scratch / "node", build, cluster, mount.path)
@@ -160,10 +138,7 @@ def expect_ctimes(cluster, mount, stored):
     expect("the stored ctimes", ctimes(mount.path / "tree"), stored)
 
 
-def record(build, archive, scratch, kind):
-    become_another_machine(scratch)
-    run("mkfs.ext4", "-q", "-b", "4096", "-I", "256", "-N", "8192", "-J", "size=4", scratch / "image", "1G")
-    mount_image(scratch / "image")
+def record_volume(build, scratch, kind):
     cluster = Cluster(WORK, build)
     cluster.is_one_set = kind in ONE_SET
     cluster.join()
@@ -171,7 +146,7 @@ def record(build, archive, scratch, kind):
     if kind == "quotas-claim":  # so that the replica that falls behind has made none of the ctimes
         replication.make_primary(cluster, cluster.first)
     mount = Mount(WORK, cluster, build, "tcp")
-    tree.make(mount.path / "tree", Compressible(1))
+    tree.make(mount.path / "tree", image.Compressible(1))
     if kind == "rebalanced":
         growth.grow(cluster, [mount])
         rebalance.rebalance(cluster)
@@ -199,28 +174,12 @@ def record(build, archive, scratch, kind):
     os.chmod(mount.path / "tree/large", 0o600)
     if kind == "quotas-claim":
         more |= {"ctimes": ctimes(mount.path / "tree"), "servers_keys": servers_keys(cluster)}
-    RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, "quarantine": quarantine, "snapshot": snapshot,
-                                  **more, **look(mount)}))
+    stored = {"volumes": volumes, "quarantine": quarantine, "snapshot": snapshot, **more, **look(mount)}
     mount.unmount()
     for brick in running:
         terminate(int((brick / ".voldfs/lock").read_text()))
-    for log in logs.find(WORK):
-        log.unlink()
     mount.path.rmdir()
-    os.sync()
-    run("fstrim", WORK)
-    eventually(lambda: run("umount", WORK))  # the mount's process may still be ending
-    run("fallocate", "--dig-holes", scratch / "image")
-    run("tar", "--create", "--sparse", "--xz", f"--file={archive}", f"--directory={scratch}", "image")
-
-
-def is_part(old, new):
-    """A later release may add keys."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        return all(key in new and is_part(value, new[key]) for key, value in old.items())
-    if isinstance(old, list) and isinstance(new, list):
-        return len(old) == len(new) and all(map(is_part, old, new))
-    return old == new
+    return stored
 
 
 def kill_and_check(cluster, build):
@@ -256,23 +215,23 @@ def expect_sound_bricks(cluster, build):
         raise Failed("\n".join(["voldcheck finds:", *errors]))
 
 
-def start(build, archive, scratch):
-    """Returns the running cluster, and what the release has shown of it."""
-    run("tar", "--extract", f"--file={archive}", f"--directory={scratch}")
-    mount_image(scratch / "image")
-    stored = json.loads(RECORD.read_text())
+def start_cluster(build, stored):
     cluster = Cluster(WORK, build)
     cluster.is_one_set, cluster.is_grown = stored["kind"] in ONE_SET, stored["kind"] == "rebalanced"
     cluster.await_agreement()
-    volumes = cluster.first.volumes()
-    expect(f"whether the volumes are as stored:\n{stored['volumes']}\n{volumes}\n", is_part(stored["volumes"], volumes),
-           True)
+    image.expect_part("the volumes", cluster.first.volumes(), stored["volumes"])
     cluster.await_bricks()
-    return cluster, stored
+    return cluster
 
 
-def check(build, archive, scratch):
-    cluster, stored = start(build, archive, scratch)
+def start(build, archive, scratch):
+    """Returns the running cluster, and what the release has shown of it."""
+    stored = image.unpack(archive, scratch)
+    return start_cluster(build, stored), stored
+
+
+def check_volume(build, stored, scratch):
+    cluster = start_cluster(build, stored)
     if cluster.is_one_set:  # the replica that was behind serves the files
         replication.make_primary(cluster, cluster.nodes[-1])
     if stored["kind"] == "quotas-quarantine":
@@ -310,15 +269,26 @@ def check(build, archive, scratch):
         expect_snapshots(cluster, build, stored["snapshot"], scratch)
     mount.unmount()
     expect_sound_bricks(cluster, build)
+
+
+def record(build, archive, scratch, kind):
+    image.create(scratch)
+    stored = MODULES[kind].record(build, scratch) if kind in MODULES else record_volume(build, scratch, kind)
+    image.pack(archive, scratch, {"kind": kind, **stored})
+
+
+def check(build, archive, scratch):
+    stored = image.unpack(archive, scratch)
+    (MODULES[stored["kind"]].check if stored["kind"] in MODULES else check_volume)(build, stored, scratch)
     logs.expect_none(WORK, logs.ERROR_LINE)
-    logs.expect_none(WORK, LOG_GIVEN_UP)
+    logs.expect_none(WORK, image.LOG_GIVEN_UP)
 
 
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("build", type=Path)
     parser.add_argument("archive", type=Path)
-    parser.add_argument("--record", choices=("plain", "rebalanced", *ONE_SET))
+    parser.add_argument("--record", choices=("plain", "rebalanced", *ONE_SET, *MODULES))
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="voldfs-stored-", dir="/var/tmp") as scratch:
         given = (Build.at("new", options.build), options.archive.resolve(), Path(scratch))
