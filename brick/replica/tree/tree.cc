@@ -105,9 +105,12 @@ bool Tree::is_damage(Error error) const { return error.code == EXDEV || voldfs::
 
 bool Tree::was_created_out_of_band(int dir, const InodeKey& key, const char* name) const {
   struct statx entry {};
-  return ctimes_->unverified_level(dir, key) > UnverifiedLevel::kUnconfirmed &&
-         ::statx(dir, name, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &entry) == 0 && (entry.stx_mask & STATX_BTIME) &&
-         Timestamp{entry.stx_btime.tv_sec, entry.stx_btime.tv_nsec} > ctimes_->watched_from();
+  if (ctimes_->unverified_level(dir, key) <= UnverifiedLevel::kUnconfirmed ||
+      ::statx(dir, name, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &entry) != 0 || !(entry.stx_mask & STATX_BTIME))
+    return false;
+  // A birth time in the future comes from a clock that has been set back since, and says nothing about the order.
+  const Timestamp born{entry.stx_btime.tv_sec, entry.stx_btime.tv_nsec};
+  return born > ctimes_->watched_from() && born <= time_of_day();
 }
 
 // The kernel reports "/" if it knows no path, or if the inode is outside of the bind mount through which it was opened.
