@@ -33,7 +33,10 @@ bool MapPusher::push(const Volume& volume, const BrickInstance& brick, pid_t pid
   if (in_flight_.contains(brick.id)) return false;  // if that map is older, this one follows
   if (is_same && last.of_other_kind) return false;
   if (is_same && boottime_ms() < last.ended_ms + kPushRetryMs) return false;
-  last = {.pid = pid, .fingerprint = fingerprint, .awaits_unmount = awaits_unmount(brick.id, pid)};
+  last = {.pid = pid,
+          .fingerprint = fingerprint,
+          .awaits_unmount = awaits_unmount(brick.id, pid),
+          .refusals = is_same ? last.refusals : 0};
   start(volume, brick, is_same);
   return false;
 }
@@ -75,7 +78,8 @@ bool MapPusher::collect() {
     last.at_old_address = push.at_old_address;
     last.of_other_kind = push.of_other_kind;
     last.awaits_unmount = !result && result.error().code == EBUSY;
-    if (!result && !push.is_retry && result.error().code == ESTALE)
+    // One refusal is no error, because another replica may have passed on a map that this node is about to apply.
+    if (!result && result.error().code == ESTALE && ++last.refusals == 2)
       spdlog::error(
           "map_refused_by_brick brick={} reason=\"it has a newer map, or one that is no ancestor of this cluster's\"",
           brick.uuid());

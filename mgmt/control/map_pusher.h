@@ -47,6 +47,7 @@ class MapPusher {
     bool at_old_address = false;
     bool of_other_kind = false;
     bool awaits_unmount = false;
+    uint64_t refusals = 0;  // How often this process has answered this map with ESTALE.
   };
   // The push's thread uses this until `result` is ready.
   struct InFlight {
