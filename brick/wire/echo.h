@@ -7,7 +7,7 @@
 // arrive while every transfer hangs. Op::kEcho finds such a path.
 namespace voldfs::wire {
 
-// The peer knows kEcho, kMountReport and the flags below.
+// The peer knows kEcho, kMountReport, the flags below, and SnapshotQuery::kOpenNames.
 inline constexpr uint64_t kFeatureEcho = 512;
 
 inline constexpr size_t kEchoBytes = size_t{9} << 10;  // more than a jumbo frame

@@ -7,8 +7,8 @@ namespace voldfs::wire {
 
 inline constexpr uint64_t kFeatureFileState = 1024;
 
-// Asks kSetattr and kWriteBack for kReplyFlagAttributes, and a kOpen for writing for the content of a small file. The
-// client leaves it out on a connection that lacks the feature.
+// Asks kSetattr, kWrite and kWriteBack for kReplyFlagAttributes, and a kOpen for writing for the content of a small
+// file. The client leaves it out on a connection that lacks the feature.
 inline constexpr uint16_t kRequestFlagFileState = 2048;
 // The payload is the file's Attr, read after the reply's sequence number was taken.
 inline constexpr uint16_t kReplyFlagAttributes = 512;

@@ -110,7 +110,7 @@ inline constexpr VolumeOption<bool> kReflinkCopiesOption{
 inline constexpr VolumeOption<bool> kWriteProtectOption{
     {"brick.write-protect", OptionRange{OptionType::kBool}, "off",
      "Whether the directory of a running brick is read-only for other programs. The default is on for volumes "
-     "created with `volume create` in release 0.5.0 or later."}};
+     "that are created or imported with release 0.5.0 or later."}};
 inline constexpr VolumeOption<uint32_t> kBrickDownTimeoutOption{
     {"client.brick-down-timeout", OptionRange{OptionType::kSeconds, 0, 86400}, "0",
      "How long an operation waits for an offline brick before it fails with EIO, if client.on-brick-down is "
@@ -139,7 +139,7 @@ inline constexpr VolumeOption<ThrottleChoice> kThrottleOption{
 inline constexpr VolumeOption<std::string> kClaimsDirectoryOption{
     {"csi.claims-directory", OptionRange{OptionType::kDirectory, 0, 48}, "",
      "The directory in which the Kubernetes driver creates a subdirectory for each claim. Anyone who has the "
-     "volume's secret may set the quotas of these subdirectories."}};
+     "volume's secret or a full key may set the quotas of these subdirectories."}};
 inline constexpr VolumeOption<bool> kMirrorOption{
     {"features.mirror", OptionRange{OptionType::kBool}, "off",
      "Whether the volume may be a mirror. `mirror create` sets it. From then on, releases before 0.5.0 cannot serve "
