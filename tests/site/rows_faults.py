@@ -20,7 +20,7 @@ from verdicts import check_tree
 
 OUTAGE_S = (1, 7)
 # These waits are in the manual.
-SLOW_PRIMARY_S = 15
+SLOW_PRIMARY_S = 20  # With WAIT_MAX_S, these are the 30 s that docs/replication.md states.
 ALL_LOST_POWER_S = 30
 
 
