@@ -9,7 +9,11 @@ permissions:
   contents: read
 
 jobs:
-  gate:
+  check:
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run, .ci/run --extra]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
@@ -24,4 +28,4 @@ jobs:
           persist-credentials: false
       - name: Let root use the runner's checkout
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: ${{ matrix.command }}

@@ -232,6 +232,19 @@ class Sample(Toy):
                              ["p.A/S.a/", "p.A/S.b/", "p.B/S.a/", "p.B/S.b/", "p.S.a", "p.S.b"])
         self.assertLessEqual(set(names), set().union(*draws))
 
+    def test_no_seed_leaves_out_a_test_that_has_failed(self):
+        tests = [ctest.Test(number, f"t{number}", [], {}) for number in range(40)]
+        (self.work / "samples.txt").write_text("sample failed\nall any ^t(7|25)$\n"
+                                               "sample default\n0 any t7\n2 any .\n"
+                                               "sample other\n0 any t7\n2 any .\n")
+        samples = sample.read_samples(self.work / "samples.txt")
+        for seed in range(50):
+            drawn = {test.name for test in sample.draw(samples["other"], tests, seed)}
+            for name, failed in (("default", {"t7", "t25"}), ("other", {"t25"})):
+                self.assertCountEqual([test.name for test in sample.choose(samples, name, tests, seed)], drawn | failed)
+        with self.assertRaisesRegex(Failed, "samples.txt:2: no test"):
+            sample.choose(samples, "default", [tests[0]], 1)
+
     def test_bad_lines_are_refused(self):
         self.project(a=SOUND)
         for text in ("1 any renamed", "1 slow a", "-1 any a", "1 any (", "1 a"):

@@ -1,6 +1,7 @@
 """Installs what is missing, builds, and runs the tests. Needs root: they mount file systems and act as other users.
 
-Without options it runs the short tests and a seeded sample of the others: after the build, under 15 minutes on 2 cores.
+Without options it runs a seeded sample, and the tests that have failed before. After the build, that takes under 15
+minutes on 2 cores.
 With --quick, --preset, --target, --kernel or options for ctest it draws no sample, and runs all that they select.
 On a machine that cannot mount, it runs the tests that it can, and says what it has left out.
 
@@ -139,7 +140,7 @@ def run_selection(options: argparse.Namespace, report: Report, lack: machine.Lac
     if options.sample or lack:
         tests = drawn = suite.tests()
         if options.sample:
-            drawn = sample.draw(sample.read_samples(SOURCE / "tests/samples.txt")[options.sample], tests, report.seed)
+            drawn = sample.choose(sample.read_samples(SOURCE / "tests/samples.txt"), options.sample, tests, report.seed)
         wanted = {test.name for test in ctest.list_tests(suite.directory, *selection)}
         drawn = [test for test in drawn if test.name in wanted]
         if options.sample:

@@ -18,10 +18,12 @@ INCOMPLETE = 3  # exit status
 MAKE_PACKAGE = """
 . tools/dev/debian-source && DEBIAN_FRONTEND=noninteractive \\
 install debootstrap systemd-container podman docker-compose runc netavark aardvark-dns iptables &&
-tools/package --lint"""
+tools/release"""
 DEB = '"$(echo build/dist/*_amd64.deb)"'
 BOOT_CHECK = "tools/dev/boot-check"
 FRESH_CHECK = 'tools/fresh-check --ccache="$(ccache --get-config cache_dir)"'
+LAST_RELEASE = "2e808a5a"
+SITE_ROUNDS, SITE_SEEDS = 6, 6  # The seeds of a round run three at a time.
 
 
 @dataclass(frozen=True)
@@ -42,39 +44,47 @@ class Tests:
         return f"tests of {self.suite}"
 
 
-# The minutes are about what each check takes on 2 cores, with what it is the first to build.
+def site_round(number: int) -> Command:
+    """The seeds follow that of the run. Some sites begin with the last release, which the updates' check has built."""
+    first, last = number * SITE_SEEDS + 1, (number + 1) * SITE_SEEDS
+    return Command(15, f"the site, seeds {first} to {last}",
+                   f"seq $((VOLDFS_SEED + {first})) $((VOLDFS_SEED + {last})) | "
+                   "xargs -P3 -I{} env VOLDFS_SEED={} timeout 1260 tests/site/run build/release "
+                   f"--pairs=build/site-pairs --old-build=build/released/{LAST_RELEASE[:7]}/build")
+
+
+# The minutes are about what each check takes on 2 cores, with what it is the first to build. The gate has run the
+# linters on every change.
 PLAN: tuple[Command | Tests, ...] = (
-    Command(105, "the linters", "tools/lint --batched"),
-    Tests(255, Suite("release", RELEASE), "full"),
-    Command(17, "the tests without privileges", "setpriv --bounding-set=-sys_admin,-dac_read_search tools/test"),
-    Command(68, "the updates from all releases", "tools/upgrade-check"),
-    Tests(52, Suite("asan", BUILDS / "asan"), "full-asan"),
-    Tests(60, Suite("tsan", BUILDS / "tsan", ("unit_tests", "cluster_tests")), "full-tsan"),
-    Tests(65, Suite("release", RELEASE, daemons="tsan"), "full-daemons"),
+    Tests(150, Suite("release", RELEASE), "full"),
+    Command(3, "the tests without privileges", "setpriv --bounding-set=-sys_admin,-dac_read_search tools/test"),
+    Command(60, "the updates from all releases", "tools/upgrade-check"),
+    *map(site_round, range(SITE_ROUNDS)),
+    Tests(42, Suite("asan", BUILDS / "asan"), "full-asan"),
+    Tests(28, Suite("tsan", BUILDS / "tsan", ("unit_tests", "cluster_tests")), "full-tsan"),
+    Tests(12, Suite("release", RELEASE, daemons="tsan"), "full-daemons"),
     Tests(3, Suite("release", RELEASE, daemons="tsan", is_serial=True), "full-chain"),
     Tests(20, Suite("fuzz", BUILDS / "fuzz", ("fuzzers",)), "full-fuzz"),
     Tests(5, Suite("release", RELEASE, kernel="5.10"), "full-oldest"),
     Tests(12, Suite("release", RELEASE, kernel="5.10-uml"), "full-oldest-uml"),
-    Tests(16, Suite("release", RELEASE, kernel="6.1"), "full-kernel"),
+    # The gate has run the quick selection under Linux 6.1 in QEMU.
     Tests(6, Suite("release", RELEASE, kernel="6.1-uml"), "full-uml"),
-    Tests(20, Suite("release", RELEASE, kernel="6.12"), "full-kernel"),
+    Tests(16, Suite("release", RELEASE, kernel="6.12"), "full-kernel"),
     Command(20, "bricks on ZFS", "tests/guest/zfs-tests build/release"),
-    Command(10, "applications through outages",
-            "tests/workloads/run --replica=3 --kill --minutes=5 --install postgres sqlite git fio tar rsync"),
-    Command(25, "the packages", MAKE_PACKAGE),
+    Command(45, "the files of the release", MAKE_PACKAGE),
     Command(3, "the .deb on Debian 12", f"{BOOT_CHECK} --suite=bookworm --package={DEB}"),
     Command(3, "the .deb on Debian 13", f"{BOOT_CHECK} --suite=trixie --package={DEB}"),
     Command(3, "the .rpm", f'{BOOT_CHECK} --suite=trixie --package="$(echo build/dist/*.x86_64.rpm)"'),
     Command(3, "the tarball", f'{BOOT_CHECK} --suite=trixie --package="$(echo build/dist/*-amd64.tar.gz)"'),
-    *(Command(3, f"the .deb after that of {release}", f"{BOOT_CHECK} --package={DEB} --from={release}")
-      for release in ("47598b0", "e75e22b1", "cf2f0b76", "2e808a5a")),
+    # The updates' check covers the programs of the earlier releases.
+    Command(15, "the .deb after that of the last release", f"{BOOT_CHECK} --package={DEB} --from={LAST_RELEASE}"),
     Command(3, "the container image", f"tools/fresh-check --container={DEB}"),
     Command(12, "the CSI driver, and pods under Kubernetes",
             "tools/csi/build && tests/csi/run build/release && tests/kubernetes/run build/release"),
-    Command(15, "arm64", "tests/arm64/run"),
-    # The packages need Debian 12, so this machine has run the tests on that system.
-    Command(13, "the README on a new Debian bookworm", f"{FRESH_CHECK} --suite=bookworm --quick"),
-    Command(35, "the README on a new Debian trixie", f"{FRESH_CHECK} --suite=trixie"),
+    Command(6, "arm64", "tests/arm64/run"),
+    # The packages need Debian 12, so this machine has run the quick start and the tests on that system. The check also
+    # runs databases and other applications on replica 3 while its bricks are killed.
+    Command(40, "the README on a new Debian trixie", f"{FRESH_CHECK} --suite=trixie"),
 )
 
 
@@ -89,7 +99,8 @@ def run_checks(shards: Shards, seed: int) -> None:
         if isinstance(check, Command):
             shards.command(check.title, "bash", "-c", check.line)
         else:
-            shards.tests(replace(check.suite, is_strict=True), partial(sample.draw, samples[check.sample], seed=seed))
+            shards.tests(replace(check.suite, is_strict=True),
+                         partial(sample.choose, samples, check.sample, seed=seed))
 
 
 def run(report: Report, commit: str, restart: bool, shards_max: int | None, patterns: list[str],

@@ -68,3 +68,13 @@ def draw(rules: list[Rule], tests: list[Test], seed: int) -> list[Test]:
         else:
             drawn += pool if rule.count == "all" else pool[:rule.count]
     return drawn
+
+
+def choose(samples: dict[str, list[Rule]], name: str, tests: list[Test], seed: int) -> list[Test]:
+    """Draws the sample `name`, and adds the tests that have failed before, so that no seed leaves them out."""
+    rules, failed = samples[name], samples.get("failed", [])
+    if name == "default":  # It has all programs, so it also notices a line whose test has been renamed.
+        kept = draw(failed, tests, seed)
+    else:
+        kept = [test for test in tests if permits(failed, test) and permits(rules, test)]
+    return list({test.name: test for test in kept + draw(rules, tests, seed)}.values())
