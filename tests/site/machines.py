@@ -33,6 +33,7 @@ FAKETIME_SETTINGS = ("FAKETIME_SKIP_CMDS=voldbrick", f"FAKETIME_TIMESTAMP_FILE={
                      "FAKETIME_CACHE_DURATION=1", "DONT_FAKE_MONOTONIC=1", "NO_FAKE_STAT=1", "FAKE_UTIME=0")
 BOOT = f"""
 mount -t tmpfs -o mode=755 tmpfs /run
+mount -t tmpfs tmpfs /dev/shm  # libfaketime leaves files there that are named by process id.
 mkdir {HOME}
 mount --bind "$1" {HOME}
 mount --bind {HOME}/boot_id /proc/sys/kernel/random/boot_id
