@@ -15,7 +15,7 @@ jobs:
       matrix:
         command: [.ci/run, .ci/run --extra]
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: buildpack-deps:bookworm-scm  # Debian 12 with git
       # The tests mount file systems and create namespaces. They need the host's new loop devices, a /var/tmp that is

@@ -1,7 +1,7 @@
 # One seed of the test of a whole site, and every list of actions that has ever failed.
 #
 # A site keeps a core busy, and tools/test runs three tests for each core, so a site counts as three. With more sites at
-# once, their probes and daemons starve the actions. A short list spends more of its time waiting, and counts as two.
+# once, their probes and daemons starve the actions, and the same tests take longer in all.
 add_test(NAME site.seed COMMAND ${CMAKE_CURRENT_LIST_DIR}/run ${CMAKE_BINARY_DIR})
 set_tests_properties(site.seed PROPERTIES LABELS mount.managed.fault.slow PROCESSORS 3 TIMEOUT 1260 COST 300)
 
@@ -10,7 +10,7 @@ foreach(list ${lists})
   cmake_path(GET list STEM name)
   file(SIZE ${list} size)  # Long lists start first.
   add_test(NAME site.${name} COMMAND ${CMAKE_CURRENT_LIST_DIR}/run ${CMAKE_BINARY_DIR} --replay=${list})
-  set_tests_properties(site.${name} PROPERTIES LABELS mount.managed.fault PROCESSORS 2 TIMEOUT 1260 COST ${size})
+  set_tests_properties(site.${name} PROPERTIES LABELS mount.managed.fault PROCESSORS 3 TIMEOUT 1260 COST ${size})
 endforeach()
 
 # Shared blocks: a seed and each list of reflinks/ on xfs, on btrfs, and with a server that cannot clone.

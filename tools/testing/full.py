@@ -56,7 +56,7 @@ def site_round(number: int) -> Command:
 # The minutes are about what each check takes on 2 cores, with what it is the first to build. The gate has run the
 # linters on every change.
 PLAN: tuple[Command | Tests, ...] = (
-    Tests(150, Suite("release", RELEASE), "full"),
+    Tests(145, Suite("release", RELEASE), "full"),
     Command(3, "the tests without privileges", "setpriv --bounding-set=-sys_admin,-dac_read_search tools/test"),
     Command(60, "the updates from all releases", "tools/upgrade-check"),
     *map(site_round, range(SITE_ROUNDS)),
@@ -67,9 +67,9 @@ PLAN: tuple[Command | Tests, ...] = (
     Tests(20, Suite("fuzz", BUILDS / "fuzz", ("fuzzers",)), "full-fuzz"),
     Tests(5, Suite("release", RELEASE, kernel="5.10"), "full-oldest"),
     Tests(12, Suite("release", RELEASE, kernel="5.10-uml"), "full-oldest-uml"),
-    # The gate has run the quick selection under Linux 6.1 in QEMU.
+    Command(7, "the quick tests under kernel 6.1", "tools/test --quick --kernel=6.1"),
     Tests(6, Suite("release", RELEASE, kernel="6.1-uml"), "full-uml"),
-    Tests(16, Suite("release", RELEASE, kernel="6.12"), "full-kernel"),
+    Tests(14, Suite("release", RELEASE, kernel="6.12"), "full-kernel"),
     Command(20, "bricks on ZFS", "tests/guest/zfs-tests build/release"),
     Command(45, "the files of the release", MAKE_PACKAGE),
     Command(3, "the .deb on Debian 12", f"{BOOT_CHECK} --suite=bookworm --package={DEB}"),
