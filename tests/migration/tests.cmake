@@ -6,7 +6,6 @@ endforeach()
 add_test(NAME migration.adoption COMMAND ${CMAKE_CURRENT_LIST_DIR}/check_adoption.py ${CMAKE_BINARY_DIR})
 set_tests_properties(migration.adoption PROPERTIES LABELS gluster TIMEOUT 300)
 # The stored imports finish on servers whose clock is behind the birth times of their files.
-add_test(NAME migration.clock-set-back COMMAND unshare --mount sh -c [[mount -t tmpfs tmpfs /dev/shm && exec "$@"]] -
-  env "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1" FAKETIME=-3650d DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1
-  ${CMAKE_SOURCE_DIR}/tests/stored/check_stored.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/tests/stored/0.5.0-imports.tar.xz)
+add_test(NAME migration.clock-set-back COMMAND ${CMAKE_SOURCE_DIR}/tests/stored/check_stored.py ${CMAKE_BINARY_DIR}
+  ${CMAKE_SOURCE_DIR}/tests/stored/0.5.0-imports.tar.xz --days-back=3650)
 set_tests_properties(migration.clock-set-back PROPERTIES LABELS mount.managed.slow TIMEOUT 300)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""check_stored.py BUILD ARCHIVE [--record=KIND]
+"""check_stored.py BUILD ARCHIVE [--record=KIND] [--days-back=N]
 
 Opens what a release has stored, with the programs of BUILD. ARCHIVE holds an ext4 image with all files of a stopped
 cluster: bricks, maps, management logs, a mount's map cache, a backup, and what the release has shown of them. It is an
@@ -284,16 +284,29 @@ def check(build, archive, scratch):
     logs.expect_none(WORK, image.LOG_GIVEN_UP)
 
 
+def set_clock_back(days):
+    """Affects the programs that are started afterwards, but not the kernel's time stamps."""
+    run("mount", "-t", "tmpfs", "tmpfs", "/dev/shm")  # libfaketime leaves files there.
+    os.environ.update(LD_PRELOAD="/usr/$LIB/faketime/libfaketimeMT.so.1", FAKETIME=f"-{days}d",
+                      DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1")
+
+
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("build", type=Path)
     parser.add_argument("archive", type=Path)
     parser.add_argument("--record", choices=("plain", "rebalanced", *ONE_SET, *MODULES))
+    parser.add_argument("--days-back", type=int, metavar="N", help="set the programs' clock back by so many days")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="voldfs-stored-", dir="/var/tmp") as scratch:
         given = (Build.at("new", options.build), options.archive.resolve(), Path(scratch))
-        return sandbox.run(lambda: logs.shown_on_failure(
-            WORK, lambda: record(*given, options.record) if options.record else check(*given)))
+
+        def work():
+            if options.days_back:
+                set_clock_back(options.days_back)
+            return record(*given, options.record) if options.record else check(*given)
+
+        return sandbox.run(lambda: logs.shown_on_failure(WORK, work))
 
 
 if __name__ == "__main__":
