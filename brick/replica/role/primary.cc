@@ -91,8 +91,10 @@ std::optional<MountReach::Successor> Primary::better_reached(bool assumes_all_fo
   if (!context_.reach.is_any_searching_elsewhere() || !is_serving()) return std::nullopt;
   const SetGoal goal = goal_of(*context_.directory);
   std::vector<Id> candidates;
-  for (const MemberState& member : membership_.members())
-    if (member.can_take_over() && goal.stays(member.peer.voter)) candidates.push_back(member.peer.voter);
+  for (const MemberState& member : membership_.members()) {
+    const Id& voter = member.peer.voter;
+    if (member.can_take_over() && goal.stays(voter) && context_.voter.is_dialed_by(voter)) candidates.push_back(voter);
+  }
   std::map<Id, std::string> heard;
   with_server([&](const server::BrickServer& server) { heard = server.heard_mounts(kMountSilenceMs); });
   if (assumes_all_follow)

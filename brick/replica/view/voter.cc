@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <map>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -90,6 +91,12 @@ class Voter::Impl {
     return reply != nullptr ? reply->load : DiskLoad{};
   }
 
+  bool is_dialed_by(const Id& voter) const {
+    const MutexLock lock(mutex_);
+    const auto found = requested_ms_.find(voter);
+    return found != requested_ms_.end() && boottime_ms() - found->second < options_.election_timeout_ms;
+  }
+
   VoterState state() const {
     const MutexLock lock(mutex_);
     return state_;
@@ -145,7 +152,10 @@ class Voter::Impl {
       return heartbeat;
     };
     handlers.on_request = [this](const Id& from, const views::Heartbeat& request) {
-      step([&](int64_t now_ms) REQUIRES(mutex_) { machine_.on_request(from, request, now_ms); });
+      step([&](int64_t now_ms) REQUIRES(mutex_) {
+        requested_ms_[from] = now_ms;
+        machine_.on_request(from, request, now_ms);
+      });
     };
     handlers.on_reply = [this](const Id& from, const views::Heartbeat& reply) {
       step([&](int64_t now_ms) REQUIRES(mutex_) { machine_.on_reply(from, reply, now_ms); });
@@ -297,6 +307,7 @@ class Voter::Impl {
   ConditionVariable wake_;
   views::ViewMachine machine_ GUARDED_BY(mutex_);
   VoterState state_ GUARDED_BY(mutex_);
+  std::map<Id, int64_t> requested_ms_ GUARDED_BY(mutex_);  // When each voter has last sent a heartbeat request.
   bool has_news_ GUARDED_BY(mutex_) = true;  // If true, the timer advances the machine and calls `changed`.
   bool was_leased_ GUARDED_BY(mutex_) = false;
   bool has_write_failed_ GUARDED_BY(mutex_) = false;
@@ -342,6 +353,7 @@ void Voter::stop() { impl_->stop(); }
 void Voter::set_replicas(std::vector<Id> ids_in_map) { impl_->set_replicas(std::move(ids_in_map)); }
 void Voter::serve(Link& link) { impl_->serve(link); }
 VoterState Voter::state() const { return impl_->state(); }
+bool Voter::is_dialed_by(const Id& voter) const { return impl_->is_dialed_by(voter); }
 DiskLoad Voter::disk_load_of(const Id& voter) const { return impl_->disk_load_of(voter); }
 uint64_t Voter::promised() const { return impl_->promised(); }
 bool Voter::has_lease(uint64_t term) const { return impl_->has_lease(term); }

@@ -122,6 +122,9 @@ class Voter {
   void serve(Link& link);
 
   VoterState state() const;
+  // Returns whether that voter has sent a heartbeat over a connection of its own within the election timeout. Without
+  // such a connection it cannot ask for this replica's vote, even if it is reachable.
+  bool is_dialed_by(const Id& voter) const;
 
   // Returns the disk load from another replica's last reply. All flags are false if there is no recent reply.
   DiskLoad disk_load_of(const Id& voter) const;
